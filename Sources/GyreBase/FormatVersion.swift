@@ -101,8 +101,13 @@ extension FormatVersion {
     /// A write can name the time at which its value expires.
     package static let exactExpiry = Self.recordOrigins
 
+    /// The format of the previous release.
+    package static let previous = Self.recordOrigins
+    /// The format of this release.
+    package static let current = Self(rawValue: 30)
+
     /// The newest format that this program reads. It writes this format once all members can read it.
-    package static let newest = Self.recordOrigins
+    package static let newest = Self.current
 
     /// Every format, oldest first. `FormatTableTests` compares it with docs/operating/upgrade.md.
     package static let table = [
@@ -135,6 +140,7 @@ extension FormatVersion {
         Row(.gaps, firstRelease: "0.24.0", diskUpgrade: .never),
         Row(.ringCancellation, firstRelease: "0.25.0", diskUpgrade: .automatic),
         Row(.recordOrigins, firstRelease: "0.26.0", diskUpgrade: .onFirstUse),
+        Row(.current, firstRelease: "0.27.0", diskUpgrade: .automatic),
     ]
 }
 

@@ -5,6 +5,7 @@ extension MemberRecord {
     private static let formatLabel = "format"
     private static let diskFormatLabel = "disk"
     private static let holdFormatLabel = "hold-format"
+    private static let noClusterIDLabel = "no-cluster-id"
 
     /// The newest format that the node's program can read.
     package var format: FormatVersion { self.version(Self.formatLabel) ?? .unversioned }
@@ -18,6 +19,16 @@ extension MemberRecord {
         set {
             self.labels.removeAll { $0.name == Self.holdFormatLabel }
             if newValue { self.labels.append(MemberLabel(name: Self.holdFormatLabel, value: "yes")) }
+            self.labels.sort()
+        }
+    }
+
+    /// Whether the node has a cluster ID. A record with a disk format from before cluster IDs has no label for this.
+    package var hasClusterID: Bool {
+        get { self.diskFormat >= .clusterIdentity && !self.labels.contains { $0.name == Self.noClusterIDLabel } }
+        set {
+            self.labels.removeAll { $0.name == Self.noClusterIDLabel }
+            if !newValue { self.labels.append(MemberLabel(name: Self.noClusterIDLabel, value: "yes")) }
             self.labels.sort()
         }
     }
@@ -75,6 +86,14 @@ extension Membership {
     package mutating func holdFormat(_ holds: Bool, into effects: inout [MembershipEffect]) {
         guard self.me.holdsFormat != holds else { return }
         self.me.holdsFormat = holds
+        self.raiseLocalRecord()
+        self.finish(into: &effects)
+    }
+
+    /// Sets `hasClusterID` in this node's record, and gossips the change.
+    package mutating func noteClusterID(isKnown: Bool, into effects: inout [MembershipEffect]) {
+        guard self.me.hasClusterID != isKnown else { return }
+        self.me.hasClusterID = isKnown
         self.raiseLocalRecord()
         self.finish(into: &effects)
     }

@@ -139,7 +139,7 @@ package struct Node: ~Copyable {
         }
         let open = try Self.openTransactions(of: recovered)
         let regionDocument = try RegionDocument(recovered.regions, region: options.regions.name)
-        let me = me.describing(recovered, holdsFormat: options.holdsFormat)
+        let me = me.describing(recovered, holdsFormat: options.holdsFormat, hasClusterID: clusterID != nil)
         self.options = options
         self.now = now
         self.me = me.node

@@ -9,7 +9,7 @@ import GyreTLS
 import NIOCore
 
 /// The version of Gyre that this process runs; peers see it in its member record.
-package let gyreVersion = "0.26.0"
+package let gyreVersion = "0.27.0"
 
 /// When a write counts as durable on this node.
 package enum DurabilityOption: String, Sendable, CaseIterable {

@@ -78,7 +78,7 @@ func unknown(_ began: Int64, _ ended: Int64, _ action: HistoryCommand.Action, is
     }
 
     @Test(
-        arguments: [(.anyNode, true), (.node(1), true), (.node(2), false), (.noNode, false)]
+        arguments: [(.anyNode, true), (.node(1), true), (.node(2), false)]
             as [(HistoryOperation.NoOpFence, Bool)])
     func writeThatChangesNothingFences(rule: HistoryOperation.NoOpFence, isViolation: Bool) {
         var fenced = unknown(0, 3, .set("a"), isFenced: true)

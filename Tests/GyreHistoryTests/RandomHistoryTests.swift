@@ -16,7 +16,7 @@ import Testing
             for _ in 0..<3 { Self.disturb(&history, using: &generator.random) }
             for index in history.indices {
                 history[index].node = Int(generator.random.below(2))
-                history[index].noOpFence = [.anyNode, .anyNode, .node(0), .noNode][Int(generator.random.below(4))]
+                history[index].noOpFence = [.anyNode, .anyNode, .node(0), .node(1)][Int(generator.random.below(4))]
             }
 
             let isCorrect = Self.hasOrder(history.filter { $0.outcome != .failed }, values: [:])

@@ -151,12 +151,8 @@ package final class DataDirectory: Sendable {
             var drawn = Self.drawnIdentity(cluster, name, replaces: noted.node)
             drawn.numbers = noted.numbers
             drawn.clusterID = noted.clusterID
-            if noted.clusterID != nil { drawn.format = .clusterIdentity }
             return (.storeWasLost(previous: noted.node), drawn)
-        case (nil, let store?):
-            var drawn = Self.drawnIdentity(cluster, name)
-            if ValueFiles(inDirectory: store).isUsed { drawn.format = .valueFiles }
-            return (.identityWasLost, drawn)
+        case (nil, _?): return (.identityWasLost, Self.drawnIdentity(cluster, name))
         case (nil, nil): return (.created, Self.drawnIdentity(cluster, name))
         }
     }

@@ -26,7 +26,7 @@ package struct NodeIdentity: Hashable, Sendable {
     /// True until a store has been opened under this identity.
     package var isPending: Bool
     /// The format that a program must support to open the directory.
-    package var format = FormatVersion.first
+    package var format = FormatVersion.previous
     /// Whether the store may have gaps. The file then demands `FormatVersion.gaps`, whatever `format` is.
     package var hasGaps = false
     /// The N and Q by which the stored keys are placed. Nil until a version of Gyre that records them has opened the

@@ -171,8 +171,9 @@ extension Node {
 
 extension MemberRecord {
     /// Returns this record with the lease number and the author ID that were recovered from the disk.
-    func describing(_ recovered: RecoveredState, holdsFormat: Bool) -> MemberRecord {
+    func describing(_ recovered: RecoveredState, holdsFormat: Bool, hasClusterID: Bool) -> MemberRecord {
         var record = self
+        record.hasClusterID = hasClusterID
         record.holdsFormat = holdsFormat
         record.note(leased: recovered.counterFloor)
         record.note(author: recovered.author ?? self.node)

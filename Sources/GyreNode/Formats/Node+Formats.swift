@@ -31,7 +31,7 @@ extension Node {
     var joinedMembers: [MemberRecord] {
         self.membership.members.filter { record in
             let hasNeverJoined =
-                record.liveness == .dead && self.ringState.clusterID != nil && record.diskFormat < .clusterIdentity
+                record.liveness == .dead && self.ringState.clusterID != nil && !record.hasClusterID
                 && !self.ringState.participants.contains(record.node)
             return record.state != .removed && !hasNeverJoined
         }
@@ -39,7 +39,7 @@ extension Node {
 
     /// Whether the nodes of all linked regions read `format`.
     package func regionsRead(_ format: FormatVersion) -> Bool {
-        format <= .regions
+        format <= .previous
             || self.regions.remotes.allSatisfy { $0.note.nodes.map(\.format).min() ?? 0 >= format.rawValue }
     }
 
@@ -119,17 +119,15 @@ extension Node {
     /// this.
     mutating func adoptFoundingFormat(with founders: [NodeID]) {
         guard founders.allSatisfy({ self.membership.record(of: $0) != nil }),
-            let format = FormatVersion.automatic.last(where: { self.allMembersRead($0) })
+            self.allMembersRead(.current)
         else { return }
-        self.adopt(format)
+        self.adopt(.current)
     }
 
     /// Gives up the format that this node adopted for an empty cluster of its own, because the cluster that it rejoins
-    /// may use an older one. `keepsClusterID` tells whether that cluster has an ID.
-    mutating func resetFoundingFormat(keepsClusterID: Bool) {
-        // The storage engine cannot stop using value files while it runs.
-        let format: FormatVersion = keepsClusterID ? .clusterIdentity : .valueFiles
-        self.withMembership { membership, _, out in membership.resetFormat(to: format, into: &out) }
+    /// may use the previous one.
+    mutating func resetFoundingFormat() {
+        self.withMembership { membership, _, out in membership.resetFormat(to: .previous, into: &out) }
     }
 
     private func mayLeadAdoption(of format: FormatVersion) -> Bool {

@@ -90,7 +90,7 @@ extension Node {
         // A ring that is still being stored would undo the discard below. Do nothing now; the next dial retries.
         guard self.ringChange.keepsInFlight == 0 else { return }
         // The format changes first, so that a crash cannot leave the founding format together with the new ID.
-        if self.clusterID != nil { self.resetFoundingFormat(keepsClusterID: id != nil) }
+        if self.clusterID != nil { self.resetFoundingFormat() }
         self.setClusterID(id, keeping: [])
         self.identity.hasYielded = true
         let hadRing = self.ringChange.state != RingState()
@@ -100,9 +100,9 @@ extension Node {
     }
 
     private mutating func setClusterID(_ id: ClusterID?, keeping peers: [NodeID]) {
-        if id != nil { self.adopt(.clusterIdentity) }
         self.identity.id = id
         self.forgetStrictness()
         self.effects.append(.keepClusterID(id, peers: peers))
+        self.withMembership { membership, _, out in membership.noteClusterID(isKnown: id != nil, into: &out) }
     }
 }

@@ -36,7 +36,7 @@ extension Node {
 
     /// Handles a peer's clock report.
     mutating func onClocks(of node: NodeID, wall: WallTime, hybrid: HybridTime, others: [ClockReading]) {
-        let format = self.membership.record(of: node)?.format ?? .unversioned
+        let format = self.membership.record(of: node)?.format ?? .previous
         var delay: ClusterClock.Delay = format >= .openPromises ? .unknown : .unmeasurable
         if !self.clocks.cluster.hasReading(of: node) {
             delay = .atMost(self.now.instant.since(self.clocks.handshakes[node] ?? self.now.instant))

@@ -267,8 +267,6 @@ final class PeerLink: ChannelInboundHandler {
         guard self.early.node == nil || self.early.node == node,
             self.early.messages.readableBytes < Self.earlyBytesMax
         else { return false }
-        // The peer's protocol version is not known yet, so use the oldest format.
-        guard let message = message.downgraded(to: .first) else { return false }
         guard (try? FrameEncoder.encode(message, into: &self.early.messages)) != nil else { return false }
         self.early.node = node
         self.early.count += 1

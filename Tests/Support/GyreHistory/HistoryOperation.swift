@@ -16,9 +16,8 @@ package struct HistoryOperation: Equatable, Sendable {
     }
 
     /// Determines whether a later write that changes nothing, such as a `DEL` that returns 0, fences an operation with
-    /// an unknown outcome. That depends on which node received the write: no node qualifies, one does, or any does.
+    /// an unknown outcome. That depends on which node received the write: one node qualifies, or any does.
     package enum NoOpFence: Hashable, Sendable {
-        case noNode
         /// Only a write through this node fences the operation. A plain `SET` leaves no ballot promise on the owners,
         /// so only the node that received it knows that it failed.
         case node(Int)

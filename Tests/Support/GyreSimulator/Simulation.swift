@@ -60,6 +60,10 @@ package enum Simulation {
 extension SimWorld {
     /// Starts all nodes and waits until they agree on the ring.
     func boot() throws(Violation) {
+        if self.plan.startsWithoutID {
+            let records = self.members.map { MemberRecord(node: $0.id, name: "n\($0.index + 1)", address: $0.address) }
+            for machine in self.members { try machine.disk.storeClusterWithoutID(records) }
+        }
         for index in self.members.map(\.index) {
             // Start the seeds promptly. A node that reaches no seed forms its own cluster, and the writes that it
             // acknowledges become unreadable when the two clusters merge.
@@ -150,10 +154,8 @@ extension SimWorld {
             "INV 8", "the nodes do not agree on the ring \(when): \(rings), requested changes \(self.operatorRequests)")
     }
 
-    /// INV 33: if all nodes support cluster IDs, the cluster has exactly one within bounded time. After an upgrade,
-    /// this requires a ring change.
+    /// INV 33: the cluster has exactly one ID within bounded time. One that began without an ID needs a ring change.
     private func awaitClusterID() throws(Violation) {
-        guard self.members.allSatisfy({ $0.format >= .clusterIdentity }) else { return }
         let hasOneID = {
             guard let id = self.witness?.clusterID else { return false }
             return self.members.allSatisfy { $0.clusterID == id && $0.incarnation?.node.ringState.clusterID == id }
@@ -163,7 +165,7 @@ extension SimWorld {
             let ids = self.members.map { "\($0.index): \($0.clusterID?.description ?? "none")" }
             throw Violation("INV 33", "the nodes do not agree on a cluster ID after the faults ended: \(ids)")
         }
-        if self.plan.format < .clusterIdentity { self.mark(.gainedClusterID) }
+        if self.plan.startsWithoutID { self.mark(.gainedClusterID) }
         try self.awaitAgreement("after the cluster got its ID")
     }
 

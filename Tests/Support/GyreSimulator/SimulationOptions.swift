@@ -1,4 +1,4 @@
-package import GyreBase
+import GyreBase
 package import GyreNode
 
 /// A family of faults that a run may draw from; the names are those of `gyre-simulate --faults`.
@@ -94,9 +94,6 @@ package struct SimulationOptions: Hashable, Sendable {
     package var faults: Set<FaultClass>
     /// A bug to inject, to prove that the checkers detect it.
     package var plantedBug: PlantedBug?
-    /// The format at which all nodes start. If it is nil, they start at the newest format, or at a random older one in
-    /// a run with an upgrade.
-    package var format: FormatVersion?
     package var workload = WorkloadKind.mixed
     /// The key whose messages and disk operations are traced.
     package var tracedKey: String?
@@ -281,14 +278,12 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case rangeRemoved
     /// An owner garbage-collected a tombstone.
     case tombstoneCollected
-    /// A node was restarted with the newest format.
+    /// A node was restarted with the current format.
     case upgraded
-    /// A node was restarted with the older format.
+    /// A node was restarted with the previous format.
     case rolledBack
     /// A node was refused because its format is older than the disk format of another node.
     case formatRefused
-    /// A link changed or dropped a message for a node with an older format.
-    case messageDowngraded
     /// A run ended with nodes of two formats.
     case endedMixed
     /// A cluster that began without an ID had one at the end.

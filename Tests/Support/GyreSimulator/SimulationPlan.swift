@@ -101,7 +101,9 @@ struct SimulationPlan: Sendable {
     var collects = true
     var deletion = DeletionOptions()
     /// The format at which all nodes start.
-    var format = FormatVersion.newest
+    var format = FormatVersion.current
+    /// Whether the nodes start from the migrated disks of a cluster that predates cluster IDs.
+    var startsWithoutID = false
     /// The mean time between two restarts of an upgrade.
     var upgradeInterval = TimeSpan.seconds(5)
     /// The region's settings. `network` is the third octet of its nodes' addresses.
@@ -140,7 +142,7 @@ struct SimulationPlan: Sendable {
     }
 
     private var isRedisEverSloppy: Bool {
-        let isAlwaysStrict = self.isStrictRedis && !self.switchesMode && self.format >= .ballots
+        let isAlwaysStrict = self.isStrictRedis && !self.switchesMode && !self.startsWithoutID
         return self.isSloppy && !isAlwaysStrict
     }
 
@@ -156,7 +158,6 @@ struct SimulationPlan: Sendable {
 
     /// Draws a plan.
     init(options: SimulationOptions, random: inout SeededRandom) {
-        self.format = options.format ?? .newest
         self.nodeCount = options.nodes ?? 1 + Int(random.below(7))
         self.replicas = [1, 3, 3, 3, 5][Int(random.below(5))]
         let most = UInt64(min(self.replicas, self.nodeCount))
@@ -257,17 +258,14 @@ struct SimulationPlan: Sendable {
         self.keyCount = 24
     }
 
-    /// Makes the run an upgrade from a format that is at least `oldest`.
-    mutating func drawUpgrade(_ options: SimulationOptions, oldest: FormatVersion, _ random: inout SeededRandom) {
+    /// Makes the run an upgrade from the previous format.
+    mutating func drawUpgrade(_ options: SimulationOptions, _ random: inout SeededRandom) {
         self.faults.append(.upgrade)
         // An upgrade restarts nodes regardless of which others are down, which `isGentle` and `keepsOrder` do not
         // allow.
         self.isGentle = false
         self.keepsOrder = false
-        // Recent formats are drawn more often, because most real upgrades start from one.
-        let newest = Int64(FormatVersion.newest.rawValue)
-        let least = max(Int64(oldest.rawValue), random.chance(1, in: 3) ? newest - 3 : 0)
-        self.format = options.format ?? FormatVersion(rawValue: UInt16(random.within(least...newest - 1)))
+        self.format = .previous
         // Most upgrades finish while clients are still working, and some are still in progress when the run ends.
         let restarts = Int64(self.nodeCount) * random.within(1...4)
         self.upgradeInterval = .milliseconds(Int64(options.virtualSeconds) * 1_000 / restarts)
@@ -279,19 +277,6 @@ struct SimulationPlan: Sendable {
         // Use strict mode to expose bugs in atomic commit, because every `Bank` transfer must then be atomic.
         self.isStrictRedis = bug?.isOfBank ?? random.chance(1, in: 3)
         self.switchesMode = bug == nil && random.chance(1, in: 3)
-    }
-
-    /// Disables the workloads whose guarantees the starting format does not provide.
-    mutating func restrictWorkloadToFormat() {
-        if self.format < .messages { self.speaksRedis = false }
-        if self.format < .tombstoneGC {
-            self.lists = false
-            self.clears = false
-        }
-        if self.format < .locks {
-            self.races = false
-            self.keepsOrder = false
-        }
     }
 
     /// Tunes the plan to expose `readBeforeSync`. Anti-entropy and hints repair its effects within seconds, so
@@ -350,11 +335,13 @@ struct SimulationPlan: Sendable {
     /// A one-line summary for display.
     var summary: String {
         let faults = self.faults.isEmpty ? "none" : self.faults.map(\.rawValue).joined(separator: ",")
-        let formats = self.faults.contains(.upgrade) ? "\(self.format)->\(FormatVersion.newest)" : "\(self.format)"
+        let formats = self.faults.contains(.upgrade) ? "\(self.format)->\(FormatVersion.current)" : "\(self.format)"
+        let identity = self.startsWithoutID ? " without-id" : ""
         return
             "nodes=\(self.nodeCount)\(self.spareCount > 0 ? "+\(self.spareCount)" : "") n=\(self.replicas) r=\(self.reads) w=\(self.writes) "
             + "sloppy=\(self.isSloppy ? "on" : "off") partitions=\(self.partitionCount) clients=\(self.clientCount) "
-            + "keys=\(self.keyCount) format=\(formats) faults=\(faults)" + (self.setsBuckets ? " buckets" : "")
+            + "keys=\(self.keyCount) format=\(formats) faults=\(faults)\(identity)"
+            + (self.setsBuckets ? " buckets" : "")
             + (self.managesUsers ? " users" : "")
             + (self.lists ? " lists" : "") + (self.clears ? " clears" : "") + (self.races ? " races" : "")
             + (self.speaksRedis ? " redis" : "") + (self.sendsEarly ? " send-early" : "")

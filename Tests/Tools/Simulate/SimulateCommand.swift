@@ -52,14 +52,6 @@ struct SimulateCommand: AsyncParsableCommand {
     var traceKey: String?
 
     @Option(
-        help: """
-            Format version that the nodes start with. Default: the newest, or a random older one when simulating a \
-            rolling upgrade.
-            """
-    )
-    var format: UInt16?
-
-    @Option(
         help: "Run the scenario in this text file instead of random runs.", completion: .file())
     var scenario: String?
 
@@ -117,12 +109,12 @@ struct SimulateCommand: AsyncParsableCommand {
             }
             return
         }
-        guard options.faults.count == 1, self.nodes == nil, self.format == nil, self.regions == 1,
+        guard options.faults.count == 1, self.nodes == nil, self.regions == 1,
             options.plantedBug?.isOfIdentity ?? true
         else {
             throw ValidationError(
                 "--faults addresses chooses its own clusters and faults, so it cannot be used with other "
-                    + "faults, --nodes, --format or --regions"
+                    + "faults, --nodes or --regions"
             )
         }
     }
@@ -131,7 +123,7 @@ struct SimulateCommand: AsyncParsableCommand {
         guard options.faults.contains(.marks) else {
             throw ValidationError("this --plant value requires --faults marks")
         }
-        guard options.faults.count == 1, self.nodes == nil, self.format == nil, self.regions == 1, self.traceKey == nil,
+        guard options.faults.count == 1, self.nodes == nil, self.regions == 1, self.traceKey == nil,
             self.scenario == nil, options.workload == .mixed, options.plantedBug?.isOfMarks ?? true
         else {
             throw ValidationError(
@@ -140,7 +132,7 @@ struct SimulateCommand: AsyncParsableCommand {
     }
 
     private func validateSchedule(_ options: SimulationOptions) throws {
-        guard self.scenario == nil, self.seeds == 1, self.nodes == nil, self.regions == 1, self.format == nil,
+        guard self.scenario == nil, self.seeds == 1, self.nodes == nil, self.regions == 1,
             self.faults == "all", !self.json
         else { throw ValidationError("--schedule can be used only with --seed, --plant and --trace-key") }
         guard options.plantedBug?.isOfBallots ?? true else {
@@ -168,18 +160,12 @@ struct SimulateCommand: AsyncParsableCommand {
         guard options.plantedBug?.needsStrictWorkload ?? true else {
             throw ValidationError("this --plant value cannot be used with --workload strict")
         }
-        guard let format = options.format, format < .ballots else { return }
-        guard format >= .keyOperations, self.faults.split(separator: ",").contains("upgrade") else {
-            throw ValidationError(
-                "--workload strict requires a --format of at least \(FormatVersion.ballots), or of at least "
-                    + "\(FormatVersion.keyOperations) with --faults upgrade")
-        }
     }
 
     private func validateBackupWorkload(_ options: SimulationOptions, isOneCluster: Bool) throws {
-        guard isOneCluster, self.format == nil, !self.faults.split(separator: ",").contains("upgrade") else {
+        guard isOneCluster, !self.faults.split(separator: ",").contains("upgrade") else {
             throw ValidationError(
-                "--workload backup cannot be used with --regions, --scenario, --format, or the faults addresses and "
+                "--workload backup cannot be used with --regions, --scenario, or the faults addresses and "
                     + "upgrade")
         }
         guard options.plantedBug?.isOfBackups ?? true else {
@@ -268,7 +254,6 @@ struct SimulateCommand: AsyncParsableCommand {
             if plantedBug?.isOfBackups ?? false { options.workload = .backup }
             options.tracedKey = self.traceKey
             if options.workload != .mixed, self.faults == "all" { options.faults.insert(.pause) }
-            options.format = try self.startFormat(regions: options.regions)
             return options
         } catch let error as SimulationError {
             switch error {
@@ -285,18 +270,6 @@ struct SimulateCommand: AsyncParsableCommand {
             throw ValidationError("--workload must be mixed, strict or backup, not '\(self.workload)'")
         }
         return kind
-    }
-
-    private func startFormat(regions: Int) throws -> FormatVersion? {
-        guard let format = self.format.map(FormatVersion.init(rawValue:)) else { return nil }
-        let oldest: FormatVersion = regions > 1 ? .regions : .unversioned
-        guard (oldest...FormatVersion.newest).contains(format) else {
-            throw ValidationError("--format must be between \(oldest) and \(FormatVersion.newest), not \(format)")
-        }
-        if format == .newest, self.faults.split(separator: ",").contains("upgrade") {
-            throw ValidationError("--faults upgrade requires a --format older than \(FormatVersion.newest)")
-        }
-        return format
     }
 
     private func virtualSeconds() throws -> Int {
@@ -330,7 +303,6 @@ struct SimulateCommand: AsyncParsableCommand {
         var words = ["gyre-simulate --seed \(result.seed) --time \(self.time) --faults \(self.faults)"]
         if self.workload != WorkloadKind.mixed.rawValue { words.append("--workload \(self.workload)") }
         if let nodes = self.nodes { words.append("--nodes \(nodes)") }
-        if let format = self.format { words.append("--format \(format)") }
         if self.regions > 1 { words.append("--regions \(self.regions)") }
         if let plant = self.plant { words.append("--plant \(plant)") }
         return words.joined(separator: " ")

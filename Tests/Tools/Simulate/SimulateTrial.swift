@@ -11,7 +11,7 @@ extension SimulateCommand {
     }
 
     func validateTrial(_ name: String) throws {
-        guard self.scenario == nil, self.schedule == nil, self.plant == nil, self.traceKey == nil, self.format == nil,
+        guard self.scenario == nil, self.schedule == nil, self.plant == nil, self.traceKey == nil,
             self.regions == 1, self.faults == "all", self.workload == "mixed", self.time == "60s", !self.json,
             self.nodes == nil || name == Self.messageTrial
         else { throw ValidationError("--trial can be used only with --seed, --seeds and, for 'messages', --nodes") }

@@ -143,8 +143,8 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case takeIDOfAnyDialler
     /// A node that has a ring and no ID takes the ID of a seed.
     case takeIDOfSeedDespiteRing
-    /// A node with an ID sends messages to a version that predates cluster IDs.
-    case acceptOlderListener
+    /// A node with an ID sends messages to a node that has none.
+    case acceptListenerWithoutID
     /// A node that loses its store also loses its cluster ID.
     case loseIDWithStore
     /// A wiped node without seeds does not rejoin its former cluster.

@@ -26,11 +26,9 @@ extension SimWorld {
     /// How long the nodes may take to recover what they have lost, once the faults have ended.
     private static let recoveryMost = TimeSpan.seconds(60)
 
-    /// Whether this run may salvage stores, which older programs do not. Other injected bugs were tuned to runs without
-    /// salvages.
+    /// Whether this run may salvage stores. Other injected bugs were tuned to runs without salvages.
     var salvagesStores: Bool {
-        self.options.plantedBug?.isOfSalvage ?? true && self.plan.format >= .gaps
-            && !self.plan.faults.contains(.upgrade)
+        self.options.plantedBug?.isOfSalvage ?? true
             && (self.backups == nil || self.plan.everyReplicas.allSatisfy { $0 >= 3 })
     }
 

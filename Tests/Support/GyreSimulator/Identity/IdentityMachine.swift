@@ -43,7 +43,7 @@ final class IdentityMachine {
     var replaces: NodeID?
     var disk: SimDisk
     /// The format version that is stored next to the store, as `clusterID` is.
-    var diskFormat = FormatVersion.first
+    var diskFormat = FormatVersion.previous
     var clusterID: ClusterID?
     /// Nil while the machine is down.
     var process: Process?
@@ -88,7 +88,6 @@ final class DialledLink {
     var listener: Int?
     /// The node that has answered, once the dialler has accepted its welcome.
     var peer: NodeID?
-    var format = FormatVersion.first
     /// Messages for a node that is being dialled back. They are sent only if that node answers.
     var buffered: [(node: NodeID, message: PeerMessage)] = []
     /// The arrival time of the last frame sent. Frames do not overtake each other.

@@ -17,7 +17,8 @@ struct IdentityPlan {
         var cluster: IntendedCluster?
         var address: PeerAddress
         var seeds: [PeerAddress]
-        var format = FormatVersion.newest
+        /// Whether the machine starts from the migrated disk of a cluster that predates cluster IDs.
+        var isMigrated = false
         /// Whether the machine is a member that owns no partitions.
         var isHeld = false
         /// Whether its cluster is founded before faults and actions begin.
@@ -35,13 +36,10 @@ struct IdentityPlan {
         case wipe(Int, IntendedCluster?)
         case loseStore(Int)
         case cutPower(Int)
-        case upgrade(Int)
         /// The links between two groups of machines are cut for a time.
         case separate([Int], [Int], TimeSpan)
     }
 
-    /// The newest format without cluster IDs.
-    static let oldFormat = FormatVersion.keyOperations
     /// An address at which nothing ever listens.
     static let mistypedAddress = Self.address(99)
     /// An address that is not a seed of any node.
@@ -198,7 +196,7 @@ struct IdentityPlan {
     }
 
     private mutating func drawUpgrade() {
-        var old = self.addCluster(.shop)
+        var migrated = self.addCluster(.shop)
         if self.scenario == .upgradeBesideCluster {
             self.addCluster(.staging)
             self.faults.append(.addresses)
@@ -211,21 +209,22 @@ struct IdentityPlan {
             self.machines[newcomer].syncMost = .seconds(1)
             self.schedule(.cutPower(newcomer), within: 300...900)
         } else if self.random.chance(1, in: 2) {
-            old.append(self.addNewNode(.shop, seeds: [Self.address(0)], within: 0...1_500))
-            // A node that crashes at this step is upgraded with an older ring than the others.
+            self.addNewNode(.shop, seeds: [Self.address(0)], within: 0...1_500)
+            // A node that crashes at this step restarts with an older ring than the others.
             self.armedSteps.append(.changeCommitted)
         } else {
-            old.append(self.machines.count)
+            migrated.append(self.machines.count)
             self.machines.append(
                 Machine(
                     name: "held", cluster: .shop, address: Self.address(self.machines.count), seeds: [Self.address(0)],
-                    isHeld: true, isEstablished: true))
+                    isHeld: true))
             // The owners do not wait for the node `held`, so a crash at this step makes it miss the whole ring change.
             self.armedSteps.append(.proposalLearned)
         }
-        for index in old {
-            self.machines[index].format = Self.oldFormat
-            self.schedule(.upgrade(index), within: 0...8_000)
+        for index in migrated {
+            self.machines[index].isEstablished = false
+            self.machines[index].isMigrated = true
+            self.schedule(.start(index), within: 0...3_000)
         }
     }
 

@@ -56,7 +56,7 @@ extension PlantedBug {
         case .ignoreIDOfOwner, .drawIDAtUpgrade, .deriveIDFromRing: .upgrade
         case .takeIDOfProposedOwner: .upgradeWithSharedNode
         case .takeIDOfAnyDialler: .newNodeAtReusedAddress
-        case .takeIDOfSeedDespiteRing, .acceptOlderListener: .upgradeBesideCluster
+        case .takeIDOfSeedDespiteRing, .acceptListenerWithoutID: .upgradeBesideCluster
         case .loseIDWithStore: .swappedAddresses
         case .keepIDOfUnusedNode, .giveUpIDDespiteData: .wipedNodeWithoutSeeds
         case .rejoinUnderAnyName: .firstNodeAtReusedAddress

@@ -44,7 +44,7 @@ extension IdentityWorld {
         default: return
         }
         guard let index = self.writeIndices[name] else { return }
-        if machine.clusterID == nil, self.plan.machines.allSatisfy({ $0.format >= .clusterIdentity }) {
+        if machine.clusterID == nil, !self.plan.machines.contains(where: \.isMigrated) {
             throw Violation("INV 33", "node \(machine.index) stored k\(index) before it had a cluster ID")
         }
         let known = self.clusters(knownTo: machine)
@@ -121,7 +121,7 @@ extension IdentityWorld {
         guard let process = machine.process else { return false }
         let ring = process.node.ringState
         guard ring.version > 0, ring.next == nil, ring.clusterID == machine.clusterID,
-            machine.clusterID != nil || machine.setup.format < .clusterIdentity
+            machine.clusterID != nil
         else { return false }
         let members = machines.filter { $0.clusterID == machine.clusterID }
         if let cluster = machine.setup.cluster {

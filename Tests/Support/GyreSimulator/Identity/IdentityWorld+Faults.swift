@@ -19,7 +19,7 @@ extension IdentityWorld {
             machine.setup.cluster = cluster
             self.replaceStore(of: machine)
             machine.clusterID = nil
-            machine.diskFormat = .first
+            machine.diskFormat = .previous
             machine.servesFrom = self.queue.now.advanced(by: self.plan.clientDelay)
             self.mark(.directoryWiped)
         case .loseStore(let index):
@@ -29,11 +29,6 @@ extension IdentityWorld {
             if self.options.plantedBug == .loseIDWithStore { machine.clusterID = nil }
             self.mark(.diskLost)
         case .cutPower(let index): self.restart(self.machines[index], losingPower: true)
-        case .upgrade(let index):
-            let machine = self.machines[index]
-            guard machine.setup.format < .newest else { return }
-            if machine.process != nil { self.restart(machine, losingPower: false) }
-            self.upgrade(machine)
         case .separate(let group, let others, let span):
             for a in group {
                 for b in others {
@@ -61,7 +56,7 @@ extension IdentityWorld {
         case .crash, .power:
             let running = self.machines.filter { $0.process != nil }.shuffled(using: &self.faultRandom)
             for machine in running.prefix(self.faultRandom.chance(1, in: 6) ? running.count : 1) {
-                self.crash(machine, losingPower: fault == .power)
+                self.restart(machine, losingPower: fault == .power)
             }
         case .addresses: self.swapAddresses()
         case .disk, .clock, .membership, .marks, .replicas, .upgrade, .pause, .slowDisk, .hungDisk, .slowLink,
@@ -79,7 +74,7 @@ extension IdentityWorld {
         else { return }
         machine.stepsCrashed.append(step)
         self.mark(.crashedInChange)
-        self.crash(machine, losingPower: self.faultRandom.chance(1, in: 2))
+        self.restart(machine, losingPower: self.faultRandom.chance(1, in: 2))
     }
 
     /// Crashes a machine that has just synced a cluster ID, in half of the cases. Its store still has the earlier ring and members.
@@ -88,7 +83,7 @@ extension IdentityWorld {
         else { return }
         machine.hasCrashedAfterID = true
         self.mark(.crashedAfterID)
-        self.crash(machine, losingPower: self.faultRandom.chance(1, in: 2))
+        self.restart(machine, losingPower: self.faultRandom.chance(1, in: 2))
     }
 
     /// Ends all faults, corrects wrong addresses and seeds, and starts every machine.
@@ -124,13 +119,6 @@ extension IdentityWorld {
         self.start(machine, within: self.faultRandom.chance(1, in: 5) ? 1...50 : Self.downtime)
     }
 
-    /// Crashes a machine. Half of the old nodes restart with the new version, so that upgrades occur at every step of a
-    /// ring change.
-    private func crash(_ machine: IdentityMachine, losingPower: Bool) {
-        self.restart(machine, losingPower: losingPower)
-        if machine.setup.format < .newest, self.faultRandom.chance(1, in: 2) { self.upgrade(machine) }
-    }
-
     private func stop(_ machine: IdentityMachine, losingPower: Bool) {
         guard let process = machine.process else { return }
         machine.process = nil
@@ -141,12 +129,6 @@ extension IdentityWorld {
         for link in process.outbound + process.inbound {
             self.breakLink(link, within: losingPower ? 2_000...6_000 : 1...2)
         }
-    }
-
-    private func upgrade(_ machine: IdentityMachine) {
-        machine.setup.format = .newest
-        self.mark(.upgraded)
-        self.inventID(at: machine)
     }
 
     /// Restarts a machine with an empty store under a new identity.

@@ -15,8 +15,6 @@ extension IdentityWorld {
         /// The dialler's hello arrives at the address.
         case hello
         case welcome(Welcome)
-        /// The listener has refused the dialler's format.
-        case refusal
         /// A message arrives, with the cluster ID that its sender had when it was sent.
         case frame(ByteBuffer, ClusterID?)
         /// The dialler notices that the connection is gone.
@@ -31,10 +29,6 @@ extension IdentityWorld {
         switch event {
         case .hello: self.onHello(link)
         case .welcome(let welcome): try self.onWelcome(welcome, on: link)
-        case .refusal:
-            guard self.isOpenAtDialler(link) else { return }
-            self.closeAtDialler(link)
-            try self.feed(self.machines[link.dialler], .peerRefused(link.address))
         case .frame(let bytes, let id): try self.onFrame(bytes, of: id, on: link)
         case .endsAtDialler:
             guard self.isOpenAtDialler(link) else { return }
@@ -77,17 +71,12 @@ extension IdentityWorld {
         }
         let replyAt = self.queue.now.advanced(by: self.links.drawLatency())
         let mayDialBack = process.link(to: dialler.id) == nil && !process.foreignNodes.contains(dialler.id)
-        guard dialler.setup.format >= listener.diskFormat else {
-            if mayDialBack, process.node.isUnusedAndAlone { self.dial(link.origin.address, from: listener) }
-            return self.queue.schedule(.link(link, .refusal), at: replyAt)
-        }
         link.listener = listener.index
-        link.format = min(dialler.setup.format, listener.setup.format)
         process.inbound.append(link)
         if mayDialBack { self.dial(link.origin.address, from: listener) }
         let reply = HelloReply(
             Welcome(
-                protocolVersion: link.format.rawValue, cluster: "simulated", node: listener.id,
+                protocolVersion: FormatVersion.current.rawValue, cluster: "simulated", node: listener.id,
                 clusterID: process.node.clusterID,
                 missingOwner: process.node.missingOwner(at: link.origin.address, for: dialler.id)))
         if let welcome = reply.accepted { self.queue.schedule(.link(link, .welcome(welcome)), at: replyAt) }
@@ -123,15 +112,13 @@ extension IdentityWorld {
         guard let process = machine.process else { return }
         if let link = process.link(to: node) { return try self.send(message, on: link) }
         guard let origin = process.inbound.last(where: { $0.origin.node == node })?.origin,
-            let link = process.outbound.first(where: { $0.address == origin.address && $0.peer == nil }),
-            let message = message.downgraded(to: .first)
+            let link = process.outbound.first(where: { $0.address == origin.address && $0.peer == nil })
         else { return }
         link.buffered.append((node, message))
     }
 
     private func send(_ message: PeerMessage, on link: DialledLink) throws(Violation) {
-        guard let listener = link.listener, self.links.passes(from: link.dialler, to: listener),
-            let message = message.downgraded(to: link.format)
+        guard let listener = link.listener, self.links.passes(from: link.dialler, to: listener)
         else { return }
         var bytes = ByteBuffer()
         do { try FrameEncoder.encode(message, into: &bytes) } catch {

@@ -44,7 +44,7 @@ extension IdentityWorld {
             // Forge a welcome with the proposed cluster ID. The node adopts that ID from any peer that claims to have
             // it.
             let welcome = Welcome(
-                protocolVersion: FormatVersion.newest.rawValue, cluster: "simulated", node: other,
+                protocolVersion: FormatVersion.current.rawValue, cluster: "simulated", node: other,
                 clusterID: ring.nextClusterID)
             try self.feed(machine, .welcomed(IdentityPlan.spareAddress, welcome))
         } else if bug == .serveBeforeCommit, self.isFaulty, ring.marks.count == founders.count {
@@ -54,7 +54,7 @@ extension IdentityWorld {
         }
     }
 
-    /// Gives a node a locally generated cluster ID when it is upgraded.
+    /// Gives a node a locally generated cluster ID when its disk is migrated.
     func inventID(at machine: IdentityMachine) {
         var id: ClusterID?
         if self.options.plantedBug == .drawIDAtUpgrade {
@@ -100,7 +100,7 @@ extension IdentityWorld {
     func overlooks(
         _ mismatch: ClusterMismatch, on link: DialledLink, _ welcome: Welcome, _ process: IdentityMachine.Process
     ) -> Bool {
-        if self.options.plantedBug == .acceptOlderListener, case .peerIsOlder = mismatch { return true }
+        if self.options.plantedBug == .acceptListenerWithoutID, case .peerHasNone = mismatch { return true }
         guard self.options.plantedBug == .compareMembersInsteadOfIDs else { return false }
         let listener = link.listener.flatMap { self.machines[$0].process }
         return process.node.membership.record(of: welcome.node) != nil

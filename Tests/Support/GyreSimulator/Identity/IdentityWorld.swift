@@ -98,10 +98,25 @@ final class IdentityWorld {
     }
 
     private func establishClusters() throws(Violation) {
+        try self.migrateDisks()
         let established = self.machines.filter(\.setup.isEstablished)
         for machine in established { self.start(machine, within: 0...300) }
         self.queue.schedule(.clientWakes, after: .zero)
         try self.awaitSettled(established, "after the start")
+    }
+
+    private func migrateDisks() throws(Violation) {
+        let migrated = self.machines.filter(\.setup.isMigrated)
+        let records = migrated.map { machine in
+            MemberRecord(
+                node: machine.id, name: machine.setup.name, address: machine.setup.address,
+                labels: machine.setup.isHeld ? [MemberLabel(name: MemberRecord.holdLabel, value: "yes")] : [])
+        }
+        for machine in migrated {
+            try machine.disk.storeClusterWithoutID(records)
+            self.mark(.upgraded)
+            self.inventID(at: machine)
+        }
     }
 
     private func playScenario() throws(Violation) {
@@ -226,7 +241,7 @@ final class IdentityWorld {
             labels.append(MemberLabel(name: MemberRecord.replacesLabel, value: old.description))
         }
         var record = MemberRecord(node: machine.id, name: setup.name, address: setup.address, labels: labels)
-        record.note(format: setup.format, disk: machine.diskFormat)
+        record.note(format: .current, disk: machine.diskFormat)
         var recovered = machine.disk.recovered
         if self.options.plantedBug == .giveUpIDDespiteData { recovered.holdsObjects = false }
         var known: [MemberRecord] = []
@@ -270,11 +285,6 @@ final class IdentityWorld {
                 self.store(.keep(StorageTag(rawValue: 0), document: .members, writer.finish()), at: machine)
             case .notePlace(let old): machine.replaces = old
             case .keepFormat(let format):
-                guard format <= machine.setup.format else {
-                    throw Violation(
-                        "INV 31",
-                        "node \(machine.index) upgraded its disk to format \(format), which it does not support")
-                }
                 machine.diskFormat = format
             case .keepClusterID(let id, let peers):
                 try self.checkChangeOfID(to: id, at: machine)

@@ -23,8 +23,7 @@ extension SimWorld {
         if self.answersForOldOwner(message, from: index, to: intended) { return }
         let target = self.misdirected(message, from: index, to: intended)
         let connection = self.connections.number(at: index, to: target)
-        guard connection != 0, let message = self.downgraded(message, from: self.nodes[index], to: self.nodes[target])
-        else { return }
+        guard connection != 0 else { return }
         var bytes = ByteBuffer()
         do { try FrameEncoder.encode(self.misquoted(message), into: &bytes) } catch {
             throw Violation("wire", "node \(index) created a message that cannot be encoded: \(error)")
@@ -81,7 +80,7 @@ extension SimWorld {
         }
         let message = try self.arrive(bytes, from: from, at: to)
         if self.duplicatedForwards.isWithdrawn(message, frame: bytes, from: from) { return }
-        if self.plan.batchesMessages, message.mayBeBatched, self.nodes[to].format >= .batches {
+        if self.plan.batchesMessages, message.mayBeBatched {
             return try self.deliverBatch(beginningWith: message, from: from, to: to, connection: connection)
         }
         if case .published(let channel, let text) = message {

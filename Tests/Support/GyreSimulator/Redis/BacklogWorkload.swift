@@ -29,8 +29,8 @@ extension SimWorld {
         let way = self.redis.random.below(24)
         if way < 2 {
             // Rename only if it is safe. If both sides of a network partition can write, a rename may replace a list
-            // that it has not seen. A rename that is written key by key may leave the list under both names.
-            guard self.isDecidedOnce(since: 0), self.hasAtomicCommits(at: host) else { return }
+            // that it has not seen.
+            guard self.isDecidedOnce(since: 0) else { return }
             return host.connect().send([way == 0 ? "RENAMENX backlog moved" : "RENAMENX moved backlog"]) { _ in }
         }
         if way < 13 {

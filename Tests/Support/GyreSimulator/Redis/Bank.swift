@@ -28,7 +28,6 @@ struct Bank {
 
 extension SimWorld {
     func useBank(at host: SimRedisHost) {
-        guard self.hasAtomicCommits(at: host) else { return }
         let accounts = Bank.accounts.shuffled(using: &self.redis.random)
         let (from, to, amount) = (accounts[0], accounts[1], self.redis.random.within(1...1_000))
         let counts = Bank.twins.map { "INCR \($0)" }
@@ -61,12 +60,6 @@ extension SimWorld {
         other.later(self.links.drawLatency() * self.redis.random.within(0...12)) { self.audit(at: other) }
     }
 
-    /// Whether the node can commit transactions atomically. If the cluster started at an older format, the node must
-    /// first have raised its disk format.
-    func hasAtomicCommits(at host: SimRedisHost) -> Bool {
-        max(self.plan.format, host.diskFormat) >= .transactions
-    }
-
     private func transfer(_ commands: [String], on connection: SimConnection, at host: SimRedisHost) {
         for key in Bank.twins { self.redis.counts[key, default: .init()].possible += 1 }
         self.strikeSoon(at: host)
@@ -88,12 +81,11 @@ extension SimWorld {
         else { return false }
         // In a strict database, no read may bypass an open transaction.
         let isStrict =
-            self.plan.format >= .ballots && self.plan.everyReplicas.allSatisfy { self.plan.writes(at: $0) * 2 > $0 }
+            !self.plan.startsWithoutID && self.plan.everyReplicas.allSatisfy { self.plan.writes(at: $0) * 2 > $0 }
         return isStrict || bypassed == 0
     }
 
     private func audit(at host: SimRedisHost) {
-        guard self.hasAtomicCommits(at: host) else { return }
         let (connection, least) = (host.connect(), self.redis.bank.transfers)
         let twins = Bank.twins.shuffled(using: &self.redis.random)
         let reads = (twins + Bank.accounts).map { "GET \($0)" } + ["HGET \(Bank.ledger) sum"]

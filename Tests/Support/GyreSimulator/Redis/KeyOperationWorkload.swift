@@ -39,13 +39,10 @@ extension SimWorld {
         keys[Int(self.redis.operationRandom.below(UInt64(keys.count)))]
     }
 
-    /// Picks a random node. Returns nil if it is down or does not support key operations.
+    /// Picks a random node. Returns nil if it is down.
     private func drawOperationHost() -> SimRedisHost? {
         let machine = self.nodes[Int(self.redis.operationRandom.below(UInt64(self.plan.machineCount)))]
-        guard let incarnation = machine.incarnation, incarnation.node.membership.me.format >= .keyOperations else {
-            return nil
-        }
-        return incarnation.redis
+        return machine.incarnation?.redis
     }
 
     /// Sends an increment, which must count at most once however often the client retries it.

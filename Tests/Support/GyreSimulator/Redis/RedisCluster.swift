@@ -25,22 +25,13 @@ package final class RedisCluster {
     /// The hash of everything that has happened so far.
     package var traceHash: TraceHash { self.world.hash }
 
-    /// Starts the nodes. With three or more, N is 3, and R and W are 2. If `isUpgraded` is false, the nodes use the
-    /// format before atomic commits.
-    package convenience init(nodes: Int = 1, seed: UInt64 = 1, isUpgraded: Bool = true, collects: Bool = false) throws {
-        var plan = Self.plan(nodes: nodes, collects: collects)
-        if !isUpgraded { plan.format = .subscriptionCounts }
-        try self.init(booting: plan, seed: seed)
-    }
-
-    /// Starts nodes whose newest supported format is `format`. `spares` is the number of extra machines that can join
-    /// later.
+    /// Starts the nodes. With three or more, N is 3, and R and W are 2. `spares` is the number of extra machines that
+    /// can join later.
     package convenience init(
-        nodes: Int, format: FormatVersion, spares: Int = 0, isStrict: Bool = false,
-        limits: CollectionLimits = .large, seed: UInt64 = 1
+        nodes: Int = 1, spares: Int = 0, isStrict: Bool = false, limits: CollectionLimits = .large, seed: UInt64 = 1,
+        collects: Bool = false
     ) throws {
-        var plan = Self.plan(nodes: nodes, collects: false)
-        plan.format = format
+        var plan = Self.plan(nodes: nodes, collects: collects)
         plan.spareCount = spares
         plan.isStrictRedis = isStrict
         plan.collectionLimits = limits

@@ -53,7 +53,7 @@ package final class LinkedRegions {
     /// Creates unlinked regions with the given node counts. They have only the faults that a test injects.
     package convenience init(
         nodes: [Int], seed: UInt64 = 1, logBytes: UInt64 = 1 << 20, names: [String] = LinkedRegions.names,
-        format: FormatVersion = .newest, limits: CollectionLimits = .large, postponedMax: Int? = nil,
+        format: FormatVersion = .current, limits: CollectionLimits = .large, postponedMax: Int? = nil,
         hasDefaultIntervals: Bool = false, resendsTombstones: Bool = true
     ) throws {
         try self.init(
@@ -202,10 +202,7 @@ package final class LinkedRegions {
             world.nodes[node].incarnation?.redis?.replay(request, tag: tag)
         case .close(let number): self.way(number, from: region)?.frames.append((due, nil))
         case .send(let number, let message):
-            guard let way = self.way(number, from: region),
-                let message = world.downgraded(
-                    message, from: world.nodes[node], to: self.clusters[way.region].world.nodes[way.node])
-            else { return }
+            guard let way = self.way(number, from: region) else { return }
             var (bytes, decoder) = (ByteBuffer(), FrameDecoder(handshakeDone: true))
             try? FrameEncoder.encode(message, into: &bytes)
             decoder.append(bytes)

@@ -27,16 +27,12 @@ final class RegionRun {
     private init(_ options: SimulationOptions) {
         var random = SeededRandom(seed: options.seed).split("regions")
         var drafts = (0..<options.regions).map { Self.draft($0, options, &random) }
-        // A cluster founded at one of these formats cannot link to older nodes. If any region starts below such a
-        // format, make all regions start below it.
-        for barrier in FormatVersion.automatic where barrier > .regions {
-            guard drafts.contains(where: { $0.plan.format < barrier }) else { continue }
-            for region in drafts.indices where drafts[region].plan.format >= barrier {
-                var older = drafts[region].options
-                older.format = FormatVersion(rawValue: barrier.rawValue - 1)
-                var upgradeRandom = SeededRandom(seed: older.seed).split("upgrade", index: 2)
-                drafts[region].plan.faults.removeAll { $0 == .upgrade }
-                drafts[region].plan.drawUpgrade(older, oldest: .regions, &upgradeRandom)
+        // A cluster that is founded at the current format cannot link to nodes of the previous one.
+        if drafts.contains(where: { $0.plan.format == .previous }) {
+            for region in drafts.indices where drafts[region].plan.format == .current {
+                let options = drafts[region].options
+                var upgradeRandom = SeededRandom(seed: options.seed).split("upgrade", index: 2)
+                drafts[region].plan.drawUpgrade(options, &upgradeRandom)
             }
         }
         self.worlds = drafts.map {
@@ -79,7 +75,7 @@ final class RegionRun {
         if outboxRandom.chance(1, in: 3), all.plantedBug == nil { plan.regions.postponedMax = 4 }
         if all.virtualSeconds >= 3_600 { plan.faultInterval = .seconds(Int64(all.virtualSeconds / 20)) }
         var upgradeRandom = SeededRandom(seed: options.seed).split("upgrade")
-        if all.drawsUpgrade(&upgradeRandom) { plan.drawUpgrade(options, oldest: .regions, &upgradeRandom) }
+        if all.drawsUpgrade(&upgradeRandom) { plan.drawUpgrade(options, &upgradeRandom) }
         // Reserve a spare machine for the node that joins in a `CopyTrial`.
         plan.spareCount = max(plan.spareCount, 1)
         return Draft(options: options, plan: plan, bucketRandom: random.split("buckets"))
@@ -232,10 +228,9 @@ final class RegionRun {
 
     private func tryCopies(_ regions: LinkedRegions) throws(Violation) {
         var random = SeededRandom(seed: self.options.seed).split("copies")
-        let isUpgraded = self.worlds.flatMap(\.members).allSatisfy { $0.diskFormat >= .clusterIdentity }
         // The trial needs N members in each region, because simulated clients may wait for all N owners.
         let hasAllOwners = self.worlds.allSatisfy { $0.members.count >= $0.replicas }
-        guard random.chance(1, in: 2), self.options.plantedBug == nil, hasAllOwners, isUpgraded else { return }
+        guard random.chance(1, in: 2), self.options.plantedBug == nil, hasAllOwners else { return }
         // Stop checking INV 29, because a restored region contains values whose tombstones were collected.
         for world in self.worlds { world.onWritten = nil }
         var trial = CopyTrial(regions, random: random)
@@ -245,7 +240,7 @@ final class RegionRun {
     /// Upgrades the nodes that are older than a format that some region has adopted. A region may adopt a format at any
     /// time after it has seen all nodes of the other regions support it.
     private func upgradeRefusedNodes() throws(Violation) {
-        let adopted = self.worlds.flatMap(\.members).map(\.diskFormat).max() ?? .first
+        let adopted = self.worlds.flatMap(\.members).map(\.diskFormat).max() ?? .previous
         for world in self.worlds { try world.upgradeNodes(below: adopted) }
     }
 

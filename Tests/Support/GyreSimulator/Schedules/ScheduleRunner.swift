@@ -61,7 +61,7 @@ package struct ScheduleRunner {
         self.world.links.rates.latencySpread = .zero
         for machine in self.world.nodes { machine.wallOffset = 0 }
         self.clients = StrictClients(self.world, plan: strict, random: random.split("clients"))
-        self.clients.history = StrictHistory(clocksAgree: schedule.hasTimelyBallots, format: plan.format)
+        self.clients.history = StrictHistory(clocksAgree: schedule.hasTimelyBallots)
     }
 
     /// Starts the cluster, and names its nodes.

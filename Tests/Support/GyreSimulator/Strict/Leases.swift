@@ -18,11 +18,10 @@ final class Leases {
     private var requestCount = 0
     private var nextAt = Instant.start
 
-    /// Returns nil for a run without leases. Leases require correct clocks, and nodes that all probe each other's
-    /// clocks.
+    /// Returns nil for a run without leases. Leases require correct clocks.
     init?(_ world: SimWorld) {
         guard world.options.seed % 3 == 0, world.options.plantedBug == nil, world.options.faults.contains(.pause),
-            !world.plan.faults.contains(.clock), world.plan.format >= .openPromises
+            !world.plan.faults.contains(.clock)
         else { return nil }
         self.world = world
         self.random = SeededRandom(seed: world.options.seed).split("leases")

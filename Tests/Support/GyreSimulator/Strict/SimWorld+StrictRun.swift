@@ -21,7 +21,7 @@ extension SimWorld {
         self.strictClients = clients
         try self.boot()
         try self.run(to: self.queue.now.advanced(by: Self.lockDelay))
-        let isStrictAtFirst = !strict.startsSloppy && self.plan.format >= .ballots
+        let isStrictAtFirst = !strict.startsSloppy && !self.plan.startsWithoutID
         if !isStrictAtFirst { try self.becomeStrict(clients) }
         try self.awaitStrictness()
         try self.readAll(clients, through: [self.members[0]])

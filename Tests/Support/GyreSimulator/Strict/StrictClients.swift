@@ -49,7 +49,7 @@ final class StrictClients {
         self.world = world
         self.random = random
         self.groups = plan.groups
-        self.history = StrictHistory(clocksAgree: world.plan.hasTimelyBallots, format: world.plan.format)
+        self.history = StrictHistory(clocksAgree: world.plan.hasTimelyBallots)
         self.turns = Array(repeating: 0, count: plan.clientCount)
     }
 

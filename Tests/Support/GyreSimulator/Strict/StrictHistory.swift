@@ -22,8 +22,6 @@ struct StrictHistory {
     /// Whether all ballots follow the true time. If so, a plain `SET` that ended with `-UNKNOWN` must not take effect
     /// after a later acknowledged write.
     let clocksAgree: Bool
-    /// The oldest format version among the nodes of the run.
-    private let format: FormatVersion
     /// All operations. The outcome of each is unknown until its reply arrives, because its node may stop before it
     /// replies.
     private(set) var operations: [HistoryOperation] = []
@@ -31,9 +29,8 @@ struct StrictHistory {
     /// The index of the first operation that ran while the strict guarantee was in force.
     private var firstChecked = 0
 
-    init(clocksAgree: Bool, format: FormatVersion) {
+    init(clocksAgree: Bool) {
         self.clocksAgree = clocksAgree
-        self.format = format
     }
 
     static func leavesOutcomeUnknown(_ error: Reply) -> Bool {
@@ -79,9 +76,7 @@ struct StrictHistory {
             throw Violation("INV 35", "\(self.operations[index]) received the unexpected reply \(error)")
         }
         let isFenced = error.code == "UNKNOWN" && (isLocked || self.clocksAgree)
-        if isFenced, self.format < .openPromises {
-            self.operations[index].noOpFence = .noNode
-        } else if isFenced, !isLocked, let node = self.operations[index].node {
+        if isFenced, !isLocked, let node = self.operations[index].node {
             self.operations[index].noOpFence = .node(node)
         }
         self.end(index, .unknown(isFenced: isFenced), at: isLocked ? now : now.advanced(by: Self.clockErrorMax))

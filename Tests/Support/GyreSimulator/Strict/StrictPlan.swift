@@ -42,7 +42,8 @@ extension SimulationPlan {
         }
         if options.faults.contains(.pause), random.chance(3, in: 4) { self.faults.append(.pause) }
         if options.drawsUpgrade(&random) {
-            self.drawUpgrade(options, oldest: .keyOperations, &random)
+            self.drawUpgrade(options, &random)
+            self.startsWithoutID = random.chance(1, in: 3)
             self.upgradeInterval = .seconds(1)
         }
         self.hasDefaultQuorum = true
@@ -69,7 +70,7 @@ extension SimulationPlan {
 
     /// Whether the ballots of all nodes follow the true time closely. A wrong clock or a restart puts a node's ballot
     /// counter ahead.
-    var hasTimelyBallots: Bool { Set(self.faults).isSubset(of: [.network, .pause]) && self.format >= .ballots }
+    var hasTimelyBallots: Bool { Set(self.faults).isSubset(of: [.network, .pause]) && !self.startsWithoutID }
 
     private mutating func drawStrictClients(_ random: inout SeededRandom) {
         let startsSloppy = self.redisHasFallbacks && random.chance(1, in: 6)
@@ -77,7 +78,7 @@ extension SimulationPlan {
         var groups = StrictKey.groups.shuffled(using: &random)
         // Omit the expiring key. When most clocks are wrong, the moment of expiry is arbitrary. If the database becomes
         // strict later, the checker would have to know when the key's initial value expires.
-        if self.faults.contains(.clock) || startsSloppy || self.format < .ballots {
+        if self.faults.contains(.clock) || startsSloppy || self.startsWithoutID {
             groups.removeAll { $0[0].kind == .expiring }
         }
         // Omit the keys that are written with W = 1. Such a write is lost with its disk, and its order depends on the

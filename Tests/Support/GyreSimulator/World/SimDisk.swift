@@ -1,7 +1,10 @@
 import GyreBase
 import GyreCausality
+import GyreMembership
 import GyreMessages
+import GyreRing
 import GyreStorage
+import GyreWire
 import NIOCore
 
 /// The disk of one simulated node: an in-memory engine behind a queue with realistic latencies.
@@ -102,6 +105,23 @@ struct SimDisk: Sendable {
     /// Puts suspects back without a trace, for the injected bug `keepSuspects`.
     mutating func restore(_ suspects: [SuspectRecord]) {
         for suspect in suspects { self.engine.set(RecordPlace(suspect.name), to: suspect.record) }
+    }
+
+    /// Stores the members and the ring of a migrated cluster that predates cluster IDs. Held members own no partitions.
+    mutating func storeClusterWithoutID(_ members: [MemberRecord]) throws(Violation) {
+        var members = members.sorted { $0.node < $1.node }
+        for index in members.indices {
+            if !members[index].isHeld { members[index].state = .normal }
+            members[index].note(format: .previous, disk: .previous)
+            members[index].hasClusterID = false
+        }
+        var writer = ByteWriter()
+        do { try MemberRecord.encode(members, into: &writer) } catch {
+            throw Violation("wire", "the members cannot be encoded: \(error)")
+        }
+        self.engine.set(.members, to: writer.finish())
+        let owners = members.filter { !$0.isHeld }.map { RingMember(node: $0.node) }
+        self.engine.set(.ring, to: RingState(version: 1, base: owners, next: nil).document)
     }
 
     /// Stores what the server leaves for a node that keeps an outdated copy.

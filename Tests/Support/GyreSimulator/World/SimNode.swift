@@ -36,9 +36,9 @@ final class SimNode {
     /// The disk, which survives restarts.
     var disk: SimDisk
     /// The newest format that the machine's version of Gyre supports.
-    var format = FormatVersion.newest
+    var format = FormatVersion.current
     /// The format required to open the disk, as recorded next to the store.
-    var diskFormat = FormatVersion.first
+    var diskFormat = FormatVersion.previous
     /// The cluster ID that the node has synced beside its store.
     var clusterID: ClusterID?
     /// A saved copy of the disk. If `isPutBack` is set, it replaces the disk at the next start.
@@ -114,7 +114,7 @@ final class SimNode {
     /// Replaces the lost disk, and gives the machine a new identity that replaces the old one.
     func loseDisk(_ disk: SimDisk, newID: NodeID) {
         self.disk = disk
-        self.diskFormat = self.clusterID == nil ? .first : .clusterIdentity
+        self.diskFormat = .previous
         self.replaces = self.id
         self.id = newID
     }
@@ -123,7 +123,7 @@ final class SimNode {
     func forgetIdentityFile() {
         self.replaces = nil
         self.clusterID = nil
-        self.diskFormat = .first
+        self.diskFormat = .previous
     }
 
     /// Records the dead identity that this machine replaces, or nil for none.

@@ -66,7 +66,7 @@ extension SimWorld {
         else { return }
         self.cancellations.steps.append(step)
         let withdraws = self.cancellations.random.chance(1, in: 2)
-        for machine in self.members where machine.format >= .ringCancellation {
+        for machine in self.members {
             guard let incarnation = machine.incarnation else { continue }
             let isOwner = incarnation.node.ringOwners.contains { $0.node == machine.id }
             let isLeaving = incarnation.node.membership.me.state == .leaving

@@ -103,7 +103,7 @@ extension SimWorld {
         guard let newcomer = try self.join(isHeld: true) else { return }
         if isDead { try self.bury(machine) }
         self.mark(.replaced)
-        let takesOver = isDead && newcomer.format >= .ringCancellation && self.cancellations.random.chance(1, in: 2)
+        let takesOver = isDead && self.cancellations.random.chance(1, in: 2)
         self.submit(
             takesOver ? .takeOver(newcomer.index, of: old) : .takePlace(newcomer.index, of: old, isDead: isDead))
     }

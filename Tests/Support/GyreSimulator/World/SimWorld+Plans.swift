@@ -51,12 +51,12 @@ extension SimWorld {
             accessRandom.chance(1, in: 4) && options.plantedBug == nil || options.plantedBug?.isOfAccess ?? false
         var upgradeRandom = root.split("upgrade")
         if options.drawsUpgrade(&upgradeRandom) {
-            plan.drawUpgrade(options, oldest: .unversioned, &upgradeRandom)
-            // Enable Redis clients in half of the upgrade runs, because most format versions affect only Redis
-            // commands.
+            plan.drawUpgrade(options, &upgradeRandom)
             if upgradeRandom.chance(1, in: 2) { plan.speaksRedis = true }
+            plan.startsWithoutID = upgradeRandom.chance(1, in: 3)
+            // Clients use such a cluster while its nodes are still being started.
+            if plan.startsWithoutID { plan.opensEarly = true }
         }
-        plan.restrictWorkloadToFormat()
         var modeRandom = root.split("modes")
         plan.drawRedisMode(for: options.plantedBug, &modeRandom)
         let keys = (0..<plan.keyCount).map { "k\($0)" }

@@ -32,9 +32,7 @@ extension SimWorld {
         if step == .proposalsUnited, self.nodes[index].incarnation?.node.ringState.nextReplicas != nil {
             self.mark(.replicasUnited)
         }
-        // Older nodes refuse a change of N, and a cluster that is still forming would wait for it in vain.
-        let canChange = self.members.allSatisfy { $0.format >= .replicas }
-        if step == .changeProposed, self.faultRandom.chance(1, in: 4), canChange {
+        if step == .changeProposed, self.faultRandom.chance(1, in: 4) {
             self.submit(.replicas(self.drawReplicas()), after: .zero)
         }
     }
