@@ -357,9 +357,6 @@ let package = Package(
             path: "Tests/Tools/Torture",
             swiftSettings: settings
         ),
-        // A program for the client of 8569ea5. It has neither `settings` nor `package` access, as in a package of its own.
-        .executableTarget(
-            name: "earlier-client", dependencies: ["GyreClient", nioCore], path: "Tests/package", packageAccess: false),
         // The Swift program of docs/using/siblings.md, and concurrent updates for Tests/integration/siblings.
         .executableTarget(name: "cart", dependencies: ["GyreClient"], path: "Tests/Tools/Cart", packageAccess: false),
         .executableTarget(

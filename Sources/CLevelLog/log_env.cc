@@ -4,7 +4,6 @@
 #include <sys/prctl.h>
 #include <sys/resource.h>
 
-#include <algorithm>
 #include <memory>
 #include <new>
 #include <utility>
@@ -45,7 +44,6 @@ class ServingEnv final : public leveldb::EnvWrapper {
                 return status;
             }
             *result = new GrownLog(name, descriptor, step_, is_lost_, shortage_, log_);
-            logs_.fetch_add(1, std::memory_order_relaxed);
         } else if (Ends(name, ".ldb")) {
             *result = new SteadyTable(name, descriptor, rest_, *merged_, shortage_);
         } else {
@@ -60,22 +58,10 @@ class ServingEnv final : public leveldb::EnvWrapper {
         return descriptor < 0 ? failure(name) : Status::OK();
     }
 
-    /// LevelDB begins a log with each memory table, and removes it when the table is on the disk. Logs of earlier processes it removes
-    /// as it opens, before it begins the second one.
     Status RemoveFile(const std::string &name) override {
-        int logs = logs_.load(std::memory_order_relaxed);
-        if (Ends(name, ".log") && logs > 1) logs_.fetch_sub(1, std::memory_order_relaxed);
         uint64_t bytes = 0;
         if (isTableThread && GetFileSize(name, &bytes).ok()) merged_->subtract(bytes);
         return target()->RemoveFile(name);
-    }
-
-    /// Counts the logs again before LevelDB removes obsolete files, because it does not remove one that is already gone.
-    Status GetChildren(const std::string &directory, std::vector<std::string> *names) override {
-        Status status = target()->GetChildren(directory, names);
-        const auto isLog = [](const std::string &name) { return Ends(name, ".log"); };
-        if (status.ok()) logs_ = static_cast<int>(std::count_if(names->begin(), names->end(), isLog));
-        return status;
     }
 
     /// While compactions are held, the one that LevelDB schedules does not begin.
@@ -90,7 +76,6 @@ class ServingEnv final : public leveldb::EnvWrapper {
     const DamagedTables &damaged() const { return damaged_; }
     const FileWatch &log() const { return log_; }
     const FileWatch &manifest() const { return manifest_; }
-    bool isFlushing() const { return logs_.load(std::memory_order_relaxed) > 1; }
 
     Shortage &shortage() { return shortage_; }
 
@@ -142,7 +127,6 @@ class ServingEnv final : public leveldb::EnvWrapper {
     TableRest rest_;
     /// Shared with the work, since the database may be closed as soon as its last merge has returned.
     const std::shared_ptr<MergedBytes> merged_ = std::make_shared<MergedBytes>();
-    std::atomic<int> logs_{0};
     DamagedTables damaged_;
     FileWatch log_;
     FileWatch manifest_;
@@ -188,8 +172,6 @@ void gyre_log_env_write_begins(leveldb_env_t *env) { serving(env).rest().writeBe
 void gyre_log_env_write_ends(leveldb_env_t *env) { serving(env).rest().writeEnds(); }
 
 void gyre_log_env_set_behind(leveldb_env_t *env, bool is_behind) { serving(env).rest().setBehind(is_behind); }
-
-bool gyre_log_env_is_flushing(leveldb_env_t *env) { return serving(env).isFlushing(); }
 
 uint64_t gyre_log_env_merged_bytes(leveldb_env_t *env) { return serving(env).mergedBytes(); }
 

@@ -100,11 +100,10 @@ package struct Backup: Sendable {
         var restarts = 0
         while true {
             let first = try await self.client.gatherStatus(timeout: .seconds(2))
-            try first.requireBackups()
             guard first.clusterID != nil || !self.location.isS3 else {
                 throw BackupError(
-                    "a backup to S3 requires a cluster ID, which this cluster does not have yet; start all nodes and "
-                        + "upgrade its linked regions, or back up to a directory")
+                    "a backup to S3 requires a cluster ID, which this cluster does not have yet; start or remove "
+                        + "the nodes that are down, or back up to a directory")
             }
             let owner = first.clusterID?.description ?? BackupNames.noOwner
             let base = BackupBase(

@@ -37,11 +37,9 @@ final class BackupAudience: Sendable {
         }
     }
 
-    /// Sends `question` concurrently to all members that support `format`.
-    func ask<Asked: Question>(_ question: Asked, format: FormatVersion = .backupCuts) async
-        -> [MemberAnswer<Asked.Answer>]
-    {
-        let members = self.members.filter { $0.format >= format }
+    /// Sends `question` concurrently to all members.
+    func ask<Asked: Question>(_ question: Asked) async -> [MemberAnswer<Asked.Answer>] {
+        let members = self.members
         let timeout = Duration.seconds(Self.timeoutSeconds)
         return await withTaskGroup(of: MemberAnswer<Asked.Answer>.self) { group in
             for member in members {

@@ -35,9 +35,6 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     package var silent: [String] = []
     /// XXH128 of the file `buckets`; nil if an older version wrote the backup.
     var bucketsHash: String?
-    /// The number of keys that were seen to change during the backup. It is 0 for a consistent backup, and nil if
-    /// unknown.
-    package var keysChanged: UInt64?
     /// The cluster's authentication mode (`off`, `audit` or `on`), or nil if it was not queried.
     package var auth: String?
     /// The number of users, or nil if the backup does not include users.
@@ -82,7 +79,6 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
         case keysFetched = "keys_fetched"
         case bytesWritten = "bytes_written"
         case bucketsHash = "buckets_hash"
-        case keysChanged = "keys_changed"
         case usersHash = "users_hash"
         case clusterID = "cluster_id"
         case manifestHash = "manifest_hash"
@@ -97,7 +93,6 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     package var json: JSONText {
         let later: [(String, JSONText?)] = [
             ("buckets_hash", self.bucketsHash.map(JSONText.text)),
-            ("keys_changed", self.keysChanged.map(JSONText.unsigned) ?? (self.hasManifest ? JSONText.null : nil)),
             ("auth", self.auth.map(JSONText.text)), ("users", self.users.map(JSONText.unsigned)),
             ("users_hash", self.usersHash.map(JSONText.text)),
             ("consistent", .bool(self.isConsistent)),

@@ -188,11 +188,6 @@ package final class BackupRun: Sendable {
     private var cannotComplete: Bool { self.hasLostLease && !self.isStored.load(ordering: .relaxed) }
 
     private func acquireLease(maxAgeMilliseconds: UInt64?) async throws {
-        if let old = self.audience.members.first(where: { $0.format < .backupCuts }) {
-            throw BackupError(
-                "node \(old.name) runs Gyre \(old.softwareVersion), and a backup to S3 requires 0.21.0 or later on "
-                    + "all nodes; upgrade it, or back up to a directory")
-        }
         var request = self.notice(.reserve)
         // Send the maximum age with the lease request, so that it takes effect even if a hung backup keeps this one
         // from starting.
@@ -252,15 +247,12 @@ package final class BackupRun: Sendable {
         notice.maxAgeMilliseconds = maxAgeMilliseconds
         let answers = await self.reportRunning(notice)
         guard maxAgeMilliseconds != nil else { return }
-        let warning = "--max-age has no effect: "
-        if answers.isEmpty {
-            self.meter.warn(warning + "it requires nodes that run Gyre 0.21.0 or later")
-        } else if let failure = Self.failure(ofAll: answers) {
+        if let failure = Self.failure(ofAll: answers) {
             self.meter.warn("no node has confirmed --max-age: \(failure.message)")
         } else if answers.contains(where: { (try? $0.result.get())?.isLimitRefused == true }) {
             self.meter.warn(
-                warning + "\(BackupLedger.limitsMax) other destinations already have a maximum age; clear one with "
-                    + "'gyre backup DESTINATION --forget'")
+                "--max-age has no effect: \(BackupLedger.limitsMax) other destinations already have a maximum age; "
+                    + "clear one with 'gyre backup DESTINATION --forget'")
         }
     }
 
@@ -271,7 +263,7 @@ package final class BackupRun: Sendable {
         let ended = BackupEnded(
             path: self.path, keys: receipt.keys, bytes: receipt.bytes,
             milliseconds: receipt.endedMilliseconds - min(receipt.endedMilliseconds, receipt.beganMilliseconds))
-        guard let error = Self.failure(ofAll: await self.audience.ask(ended, format: .inquiries)) else { return }
+        guard let error = Self.failure(ofAll: await self.audience.ask(ended)) else { return }
         self.meter.warn("the backup is complete, but could not be recorded for 'gyre jobs': \(error.message)")
     }
 

@@ -2,8 +2,7 @@ import GyreBase
 import GyreClient
 import GyreMessages
 
-/// The replicas that a backup copies from: the nodes' views (snapshots) at a consistent cut, or the live stores of
-/// nodes that are too old to take a cut.
+/// The replicas that a backup copies from: the nodes' views (snapshots) at a consistent cut.
 protocol BackupSource: Sendable {
     /// The owners of a partition, including those that are down.
     func owners(of partition: Int) -> [NodeID]

@@ -5,15 +5,11 @@ import GyreMerkle
 import GyreMessages
 import GyreReports
 
-/// Copies the keys of a cluster into the data files of a backup: from a consistent cut if all members can take one, or else from their
-/// live stores.
+/// Copies the keys of a cluster into the data files of a backup, from a consistent cut.
 struct ClusterCopy: Sendable {
     private static let cutsMax = 3
-    private static let livePassesMax = 10
     /// The maximum time to wait for a ring change to finish.
     private static let ringWaitMax = Duration.seconds(600)
-    /// The maximum time to wait for the delivery of hints to running nodes, if there is no cut.
-    private static let hintsWaitMax = Duration.seconds(30)
 
     /// A backup whose data files are stored, but whose receipt and manifest are not written yet.
     struct Result: Sendable {
@@ -45,13 +41,9 @@ struct ClusterCopy: Sendable {
         var result = Result(receipt: receipt, manifest: self.base)
         let writer = BackupWriter(self.destination, owner: receipt.owner, backup: receipt.backup, base: self.base)
         do {
-            if status.allRead(.backupCuts) {
-                try await self.copyCut(to: writer, status, &result)
-            } else {
-                try await self.copyLiveStores(to: writer, status, &result)
-            }
+            try await self.copyCut(to: writer, status, &result)
             try Compaction(writer: writer).run()
-            try self.finish(writer, status, &result)
+            try self.finish(writer, &result)
         } catch let error as BackupError {
             if let path = error.damagedFile { try writer.checkpoint(without: path) }
             throw error
@@ -59,19 +51,13 @@ struct ClusterCopy: Sendable {
         return result
     }
 
-    private func finish(_ writer: BackupWriter, _ status: ClusterStatus, _ result: inout Result) throws(BackupError) {
+    private func finish(_ writer: BackupWriter, _ result: inout Result) throws(BackupError) {
         result.manifest = try writer.finish()
         let summaries = writer.summaries.values
-        if summaries.contains(where: \.hasSegments) {
-            result.manifest.requiredFormat = .segments
-        } else {
-            result.manifest.requiredFormat = status.allRead(.streams) ? .streams : .first
-        }
         result.receipt.keys = summaries.reduce(0) { $0 + $1.keys }
         result.receipt.bytes = summaries.reduce(0) { $0 + $1.bytes }
         result.receipt.bytesWritten = writer.writtenBytes
         result.receipt.isConsistent = result.caveat == nil
-        result.receipt.keysChanged = result.caveat == nil ? 0 : nil
         guard self.destination.store.isLocal, writer.writtenBytes > 0 else { return }
         // Read back only the new files, because those of the base were verified before the copy began.
         let firstNewFile = self.base.nextFile
@@ -81,14 +67,14 @@ struct ClusterCopy: Sendable {
         while try records.next() != nil {}
     }
 
-    private func pass(from source: any BackupSource, to writer: BackupWriter, _ status: ClusterStatus) -> BackupPass {
+    private func pass(from source: CutSource, to writer: BackupWriter, _ status: ClusterStatus) -> BackupPass {
         var names: [NodeID: String] = [:]
         for member in status.members { names[member.node] = member.name }
         let salt = MerkleSalt(cluster: status.reports[0].cluster)
         return BackupPass(source: source, writer: writer, salt: salt, names: names, meter: self.meter)
     }
 
-    // MARK: - With a cut
+    // MARK: - The cut
 
     /// Copies the keys from a consistent cut. A node's view (its snapshot at the cut) is lost when its process ends. If
     /// lost views invalidate the cut, as in a rolling restart, the copy continues from a new cut.
@@ -148,69 +134,20 @@ struct ClusterCopy: Sendable {
         return caveats.isEmpty ? nil : caveats.joined(separator: "; ")
     }
 
-    // MARK: - Without a cut
-
-    /// Copies from the live stores. The pass is repeated after a ring change, because former owners may have deleted
-    /// the partitions that they handed over.
-    private func copyLiveStores(to writer: BackupWriter, _ first: ClusterStatus, _ result: inout Result) async throws {
-        let old = first.members.filter { $0.state != .removed && $0.format < .backupCuts }.map(\.name)
-        result.caveat =
-            "its keys were copied at different times, because some nodes run a version of Gyre that cannot take a "
-            + "consistent cut; upgrade \(someOf(old))"
-        result.receipt.pauseMilliseconds = 0
-        result.receipt.cutAttempts = 0
-        var status = first
-        for _ in 0..<Self.livePassesMax {
-            let pass = self.pass(from: try LiveSource(self.client, status.reports[0]), to: writer, status)
-            let outcome = try await pass.run()
-            var lists = try LongLists(in: writer, at: WallTime(milliseconds: result.receipt.beganMilliseconds))
-            let amended = try await lists.complete(from: self.client)
-            result.receipt.keysFetched += outcome.fetched + amended
-            result.receipt.silent = pass.names(of: outcome.silent)
-            let before = Set(status.reports.map(\.ringHash))
-            status = try await self.calmStatus()
-            if before.union(status.reports.map(\.ringHash)).count == 1 {
-                _ = lists.warnOfIncompleteLists(self.meter)
-                return
-            }
-            self.meter.say("the ring changed during the backup; checking the partitions that moved")
-        }
-        throw BackupError("the ring kept changing during the backup; try again later")
-    }
-
     // MARK: - Waiting
 
-    /// Returns the cluster status once no ring change is in progress. Without a cut, this also waits until the running
-    /// nodes have received their hints.
+    /// Returns the cluster status once no ring change is in progress.
     func calmStatus() async throws -> ClusterStatus {
         let start = ContinuousClock.now
-        var last = ""
+        var hasSaidWaiting = false
         while true {
             let status = try await self.client.gatherStatus(timeout: .seconds(2))
-            let waited = ContinuousClock.now - start
-            let up = Set(status.reports.map(\.me))
-            let missesHints =
-                !status.allRead(.backupCuts)
-                && status.reports.flatMap(\.hints).contains { $0.count > 0 && up.contains($0.target) }
-            let reason: String
-            if status.isRingChanging {
-                guard waited < Self.ringWaitMax else {
-                    throw BackupError("timed out waiting for a ring change to finish; try again later")
-                }
-                reason = "waiting for the ring change to finish"
-            } else if missesHints, waited < Self.hintsWaitMax {
-                reason = "waiting for hinted handoff to deliver missed writes"
-            } else {
-                if missesHints {
-                    self.meter.warn(
-                        "continuing although hinted handoff has not finished; the backup may miss "
-                            + "writes that only fallback nodes have"
-                    )
-                }
-                return status
+            guard status.isRingChanging else { return status }
+            guard ContinuousClock.now - start < Self.ringWaitMax else {
+                throw BackupError("timed out waiting for a ring change to finish; try again later")
             }
-            if reason != last { self.meter.say(reason) }
-            last = reason
+            if !hasSaidWaiting { self.meter.say("waiting for the ring change to finish") }
+            hasSaidWaiting = true
             try await Task.sleep(for: .milliseconds(500))
         }
     }

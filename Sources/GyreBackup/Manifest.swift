@@ -31,7 +31,7 @@ struct Manifest: Hashable, Sendable {
     }
 
     /// The format version that all members of a cluster must support before the backup can be restored into it.
-    var requiredFormat = FormatVersion.first
+    private static let recordFormat = FormatVersion.previous
     /// The data files by number. A file keeps its number from one backup to the next, so that an unchanged index can be reused.
     var files: [Int: File] = [:]
     /// The `FileTag` that each data file had when it was last known to be intact, by file name.
@@ -70,7 +70,7 @@ struct Manifest: Hashable, Sendable {
         var out = ByteWriter()
         out.writeInteger(Self.magic)
         out.writeInteger(Self.version)
-        out.writeInteger(self.requiredFormat.rawValue)
+        out.writeInteger(Self.recordFormat.rawValue)
         out.writeInteger(UInt32(self.partitionCount))
         out.writeInteger(UInt32(self.nextFile))
         out.writeVarint(UInt64(self.files.count))
@@ -108,11 +108,11 @@ struct Manifest: Hashable, Sendable {
         var reader = ByteReader(body)
         guard try reader.readFixed(as: UInt32.self) == Self.magic else { throw .invalid(field: "magic") }
         guard try reader.readFixed(as: UInt8.self) == Self.version else { throw .invalid(field: "version") }
-        let requiredFormat = FormatVersion(rawValue: try reader.readFixed(as: UInt16.self))
+        // Every supported node reads the records of every backup so far.
+        _ = try reader.readFixed(as: UInt16.self)
         let partitionCount = Int(try reader.readFixed(as: UInt32.self))
         guard MerkleShape.partitionCountRange.contains(partitionCount) else { throw .invalid(field: "partitions") }
         self.init(partitionCount: partitionCount)
-        self.requiredFormat = requiredFormat
         self.nextFile = Int(try reader.readFixed(as: UInt32.self))
         guard (1...Int(Int32.max)).contains(self.nextFile) else { throw .invalid(field: "next file") }
         for _ in 0..<(try reader.readVarint()) {

@@ -141,7 +141,7 @@ struct PartitionRestore: Sendable {
                 var put = PutRequest(
                     id: self.requests.nextID(), name: name, seen: seen, value: version.value,
                     metadata: version.withoutControls.metadata,
-                    timeToLiveMilliseconds: self.job.timeToLive(of: version, in: name.bucket))
+                    timeToLiveMilliseconds: self.job.timeToLive(of: version))
                 put.exactExpiry = version.expiry
                 put.time = version.time
                 put.skipsClientLimits = true

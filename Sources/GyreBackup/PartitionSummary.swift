@@ -11,8 +11,6 @@ struct PartitionSummary: Sendable {
     /// How many bytes of each data file the partition uses, by file number. They include the index.
     private(set) var usedBytes: [Int: UInt64] = [:]
     private(set) var hasLongLists = false
-    /// Whether the partition has objects in the segment bucket. These do not count as keys.
-    private(set) var hasSegments = false
     private(set) var segments: [SegmentID] = []
 
     init(of contents: PartitionIndex, at index: Manifest.Index) {
@@ -25,7 +23,6 @@ struct PartitionSummary: Sendable {
             self.bytes += UInt64(place.length)
             if object.kind == .longList { self.hasLongLists = true }
             if name.bucket == SegmentID.bucket {
-                self.hasSegments = true
                 if let id = SegmentID(key: name.key) { self.segments.append(id) }
             } else {
                 self.keys += 1

@@ -35,24 +35,11 @@ package struct Restore: Sendable {
     package func run(onInterruption: (RestoreReport) -> Void = { _ in }) async throws -> RestoreReport {
         let (backup, kept) = try self.checked(try self.destination.chosen(self.options.backup))
         let status = try await self.client.gatherStatus()
-        try status.requireBackups()
-        guard backup.requiredFormat < .streams || status.allRead(.streams) else {
-            throw BackupError(
-                "the backup is from Gyre 0.8.0 or later and may contain streams, which older nodes cannot read "
-                    + "correctly; upgrade all nodes first"
-            )
-        }
-        guard backup.requiredFormat < .segments || status.allRead(.segments) else {
-            throw BackupError(
-                "the backup contains long lists, which nodes older than 0.9.0 cannot read "
-                    + "correctly; upgrade all nodes first"
-            )
-        }
         if self.options.backup == nil {
             try self.requireNotNearlyEmpty(backup)
             try self.requireMeant(backup, for: status)
         }
-        var job = try self.job(backup, status)
+        let job = try self.job(backup, status)
         if !self.options.isDry, !self.options.picksKeys { try await self.checkRemovals(of: job) }
         var report = RestoreReport(receipt: backup.receipt)
         var users = UserRestore(self.client, job.requests, backup.receipt, isDry: self.options.isDry)
@@ -72,7 +59,6 @@ package struct Restore: Sendable {
             report.strictness = try await StrictnessRestore(job: job).run(status)
         }
         if !self.options.picksKeys { try await BucketRestore(job: job).run(&report) }
-        if !status.allRead(.inquiries) { job.expiringBuckets = try await self.expiringBuckets(job) }
         let selection = self.options.selection
         let partitions = backup.partitions(of: selection)
         var progress = BackupProgress(planned: partitions?.count ?? backup.layout.partitionCount)
@@ -204,20 +190,5 @@ package struct Restore: Sendable {
                 + "'--backup \(matching)' for the newest backup of this cluster, or '--backup "
                 + "\(newest.name)' for the backup of the other cluster."
         )
-    }
-
-    private func expiringBuckets(_ job: RestoreJob) async throws -> Set<ByteBuffer> {
-        let buckets = try await job.requests.bucketRecords().filter { record in
-            record.properties.timeToLiveMilliseconds != nil
-                && self.options.into.map { $0 == record.name.bytes }
-                    ?? self.options.selection.has(bucket: record.name.bytes)
-        }.map(\.name.bytes)
-        if !buckets.isEmpty {
-            self.meter.warn(
-                "some nodes are older than 0.7.0 and cannot store a key without a TTL in a bucket with a "
-                    + "default TTL, so such keys get a TTL of 100 years in these buckets: "
-                    + someOf(buckets.map { String(buffer: $0) }))
-        }
-        return Set(buckets)
     }
 }

@@ -33,9 +33,6 @@ package struct RestoreOptions: Sendable {
 
 /// The context that all parts of one restore share. Thread-safe.
 struct RestoreJob: Sendable {
-    /// The TTL in milliseconds that substitutes for "no TTL" on nodes that do not support `PutRequest.forever`.
-    private static let century: UInt64 = 100 * 365 * 86_400_000
-
     let requests: RestoreRequests
     let meter: any BackupMeter
     let backup: StoredBackup
@@ -46,8 +43,6 @@ struct RestoreJob: Sendable {
     let source: NodeID
     /// The offset of the cluster time from the local clock, in milliseconds.
     let clockAhead: Int64
-    /// The buckets that have a default TTL. Nil if all nodes support `PutRequest.forever`, which overrides that TTL.
-    var expiringBuckets: Set<ByteBuffer>?
 
     /// The current cluster time.
     var now: WallTime {
@@ -61,9 +56,8 @@ struct RestoreJob: Sendable {
     }
 
     /// The TTL for a put that preserves the original expiry of `version` instead of applying the bucket's default TTL.
-    func timeToLive(of version: Version, in bucket: ByteBuffer) -> UInt64? {
-        if let end = version.expiry?.milliseconds { return max(1, end - min(end, self.now.milliseconds)) }
-        guard let expiring = self.expiringBuckets else { return PutRequest.forever }
-        return expiring.contains(bucket) ? Self.century : nil
+    func timeToLive(of version: Version) -> UInt64 {
+        guard let end = version.expiry?.milliseconds else { return PutRequest.forever }
+        return max(1, end - min(end, self.now.milliseconds))
     }
 }

@@ -16,8 +16,8 @@ struct RestoreRule: Sendable {
         case otherBucket
     }
 
-    /// The tolerance for comparing expiry times, in milliseconds. Before `FormatVersion.exactExpiry`, a restored
-    /// key expires later by the time that the put took to arrive.
+    /// The tolerance for comparing expiry times, in milliseconds. A key that an earlier release has restored
+    /// expires later by the time that the put took to arrive.
     private static let expiryTolerance: UInt64 = 1_000
     /// How far in the past the timestamp of a read-modify-write command such as `INCR` can be, in milliseconds.
     static let datedBackMax: UInt64 = 1_000

@@ -44,12 +44,6 @@ package struct StoredBackup: Sendable {
         }
     }
 
-    /// The format version that all members of a cluster must support before the backup can be restored into it.
-    var requiredFormat: FormatVersion {
-        if let manifest = self.layout.manifest { return manifest.requiredFormat }
-        return self.receipt.format >= 4 ? .segments : self.receipt.format == 3 ? .streams : .first
-    }
-
     /// Returns the receipt of an earlier backup of the same cluster that has more than twice as many keys as this one.
     /// If there is one, this backup may have been made after a data loss.
     func fuller() throws(BackupError) -> BackupReceipt? {

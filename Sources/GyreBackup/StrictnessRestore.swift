@@ -35,8 +35,7 @@ struct StrictnessRestore {
             }
             return StrictnessOutcome(isOn: false)
         }
-        if figures.contains(where: { $0.isChosen == nil }) { return self.warn("some nodes are older than 0.25.0") }
-        if figures.contains(where: { $0.isChosen == true && !$0.isRedisStrict }) {
+        if figures.contains(where: { $0.isChosen && !$0.isRedisStrict }) {
             return self.warn("it was turned off explicitly")
         }
         guard !self.job.options.isDry else { return StrictnessOutcome(isOn: true, isSet: true) }

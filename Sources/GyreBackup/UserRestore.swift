@@ -69,7 +69,7 @@ struct UserRestore {
         let present = Set(known.flatMap(\.present).compactMap { try? UserName($0) })
         let removed = Set(known.flatMap(\.removed).compactMap { try? UserName($0) })
         // If the cluster no longer knows the names of all removed users, any missing user may be one of them.
-        let hasForgottenUsers = known.contains { $0.hasForgottenUsers == true }
+        let hasForgottenUsers = known.contains(where: \.hasForgottenUsers)
         for user in users {
             if let existing = report.users.first(where: { $0.name == user.name }) {
                 if user.isShown(as: existing) {

@@ -55,7 +55,7 @@ extension ClusterStatus.Silence {
         switch failure {
         case .notSent(let reason), .lost(let reason): self.init(reason: reason, isRefusal: connection.wasRefused)
         case .loginRefused(let reason): self.init(reason: reason, isRefusal: true)
-        case .timeout, .overloaded, .noTurn, .unencodable, .unsupported: self.init()
+        case .timeout, .overloaded, .noTurn, .unencodable: self.init()
         }
     }
 }

@@ -4,7 +4,7 @@ package import GyreMessages
 
 /// The cluster that a client talks to, and the rules by which the client recognizes its nodes.
 ///
-/// During an upgrade, the nodes receive the cluster ID one at a time. If only the client or only the node has an ID,
+/// The nodes of a migrated cluster receive the cluster ID one at a time. If only the client or only the node has an ID,
 /// the node is therefore accepted if it is a known member.
 package struct ExpectedCluster: Sendable {
     /// The cluster ID; nil until a node has reported one.
@@ -53,13 +53,9 @@ package struct ExpectedCluster: Sendable {
     /// Returns the other cluster to which all of `welcomes` belong. Returns nil if they disagree, or if one is missing
     /// or comes from this cluster.
     ///
-    /// A node without a cluster ID counts only if its version predates cluster IDs. A newer node without an ID is about
-    /// to found or join a cluster.
+    /// A node without a cluster ID does not count, because it is about to found or join a cluster.
     package func successor(namedBy welcomes: [Welcome?]) -> ExpectedCluster? {
-        let foreign = welcomes.compactMap(\.self).filter { welcome in
-            let isOlder = FormatVersion(rawValue: welcome.protocolVersion) < .clusterIdentity
-            return !self.includes(welcome) && (welcome.clusterID != nil || isOlder)
-        }
+        let foreign = welcomes.compactMap(\.self).filter { !self.includes($0) && $0.clusterID != nil }
         guard foreign.count == welcomes.count, Set(foreign.map(\.clusterID)).count == 1 else { return nil }
         return ExpectedCluster(id: foreign[0].clusterID)
     }

@@ -73,11 +73,6 @@ extension GyreClient {
         guard rings.state.version > 0 else {
             throw GyreError(.badRequest, "the cluster is still forming, which cannot be canceled")
         }
-        if let old = rings.members.first(where: { $0.state != .removed && $0.format < .ringCancellation }) {
-            throw GyreError(
-                .badRequest, "\(old.name) runs version \(old.softwareVersion), which cannot cancel a ring change",
-                try: "upgrade all nodes to 0.25.0 or later")
-        }
         guard rings.state.next == nil || rings.state.isCancelable else {
             throw GyreError(.badRequest, RingRequest.uncancelable)
         }

@@ -33,14 +33,6 @@ extension GyreClient {
         bucket: String, prefix: ByteBuffer = ByteBuffer(),
         progress: @escaping @Sendable (ClearProgress) -> Void = { _ in }
     ) async throws(GyreError) -> Int {
-        // Check the versions first, because an older node would close the connection on a clear request.
-        guard case .status(let status) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
-        let members = status.members.map(\.record).filter { $0.state != .removed }
-        if let late = members.first(where: { $0.format < .tombstoneGC }) {
-            throw GyreError(
-                .badRequest, "\(late.name) runs an older version that cannot clear buckets",
-                try: "upgrade all nodes first")
-        }
         guard case .moment(let moment) = try await self.call(.admin(.moment(after: nil))) else {
             throw Self.unexpectedResponse
         }

@@ -25,14 +25,9 @@ extension GyreClient {
             request.primaryWrites = primaryWrites
             let readTimeout = min(readTime.timeout, readTime.deadline - NIODeadline.now())
             request.readTimeoutMilliseconds = UInt32(clamping: max(1, readTimeout.nanoseconds / 1_000_000))
-            do throws(GyreError) {
-                let response = try await self.call(.admin(.operate(request)), within: wholeTime)
-                guard case .operated(let outcome) = response else { throw Self.unexpectedResponse }
-                return outcome
-            } catch {
-                guard error.isUnsupported else { throw error }
-                return try await self.applyInClient(request, readWithin: readTime, timeout: timeout)
-            }
+            let response = try await self.call(.admin(.operate(request)), within: wholeTime)
+            guard case .operated(let outcome) = response else { throw Self.unexpectedResponse }
+            return outcome
         }
     }
 }

@@ -49,8 +49,7 @@ extension GyreClient {
         }
         let pending = removals.filter { $0.record.state != .removed }
         let lost = try await self.lastCopies(of: removals.map(\.record.node))
-        // Check for last copies in the client, because a node checks only one removal at a time, and older versions do
-        // not check.
+        // Check for last copies in the client, because a node checks only one removal at a time.
         if let lost, !isForced, !pending.isEmpty, pending.allSatisfy({ $0.record.liveness == .dead }) {
             throw GyreError(.badRequest, lost.refusal(of: removals.command))
         }

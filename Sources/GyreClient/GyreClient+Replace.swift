@@ -56,7 +56,6 @@ extension GyreClient {
 extension ClusterRings {
     /// Whether another owner is down, and `new` can take over from the dead owner `old` or already has.
     fileprivate func needsTakeover(of old: MemberRecord, by new: MemberRecord) -> Bool {
-        guard new.format >= .ringCancellation else { return false }
         if new.replaces == old.node { return true }
         let owners = self.members.filter { self.isOwner($0.node) }
         let reachable = owners.count { $0.state != .removed && $0.liveness != .dead }

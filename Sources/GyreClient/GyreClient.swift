@@ -363,7 +363,7 @@ public final class GyreClient: Sendable {
             }
             return (siblings.context, siblings.versions)
         case .notFound(let context): return (context, [])
-        case .stored, .status, .location, .explained, .repairing, .buckets, .ring, .listed, .compared, .cut, .moment,
+        case .stored, .status, .location, .explained, .repairing, .buckets, .ring, .listed, .cut, .moment,
             .cleared, .access, .inquired, .operated, .failed:
             throw Self.unexpectedResponse
         }

@@ -117,9 +117,9 @@ extension GyreError {
 
     private static let notAtomic = GyreError(
         .badRequest,
-        "the transaction cannot be atomic while a node is down or runs an older version; nothing was changed",
-        try: "retry when all nodes are running and upgraded",
-        command: "check the nodes with 'gyre status', and retry when all are running and upgraded")
+        "the transaction cannot be atomic while a node is down; nothing was changed",
+        try: "retry when all nodes are running",
+        command: "check the nodes with 'gyre status', and retry when all are running")
 
     private static let exists = GyreError(
         .exists, "the key already has a value", try: "read the key first, or write without ifAbsent:",

@@ -60,8 +60,6 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
     public internal(set) var isDenied = false
     /// Whether the call ended early because its task was cancelled.
     public internal(set) var isCancelled = false
-    /// Whether the node runs a version that does not know the request, which was therefore not sent.
-    var isUnsupported = false
     /// For `noNodeReachable`: whether some node has answered, which shows that the client's addresses are correct.
     package internal(set) var hasReachedCluster = false
     /// The contents of the key, if a typed read failed because the key has several values or a value of another type.
@@ -86,8 +84,8 @@ public struct GyreError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Whether a put was refused because disks are full. Deletes still work in that state.
     public var isDiskFull: Bool { self.cause == .diskFull }
 
-    /// Whether a transaction or an update was refused because it cannot be atomic while a node is down or runs an older
-    /// version. Nothing was changed, and the same call can succeed later, although `code` is `badRequest`.
+    /// Whether a transaction or an update was refused because it cannot be atomic while a node is down.
+    /// Nothing was changed, and the same call can succeed later, although `code` is `badRequest`.
     public var isNotAtomic: Bool { self.cause == .notAtomic }
 
     /// Whether a write was refused because the home of its bucket is another region.
@@ -155,12 +153,6 @@ extension GyreError {
     package static func membersUnreachable(_ message: String) -> GyreError {
         var error = GyreError(.noNodeReachable, message, try: "run 'gyre status' to see which nodes are down")
         error.hasReachedCluster = true
-        return error
-    }
-
-    static func unsupported(_ reason: String) -> GyreError {
-        var error = GyreError(.badRequest, reason)
-        error.isUnsupported = true
         return error
     }
 

@@ -23,13 +23,11 @@ package enum CallFailure: Error, Equatable, Sendable {
     case loginRefused(reason: String)
     /// The request cannot be encoded, so it cannot be sent to any node.
     case unencodable(WireError)
-    /// The node runs a version that does not support the request, so it was not sent. The reason is human-readable.
-    case unsupported(reason: String)
 
     /// A phrase for the log.
     var reason: String {
         switch self {
-        case .notSent(let reason), .lost(let reason), .loginRefused(let reason), .unsupported(let reason): reason
+        case .notSent(let reason), .lost(let reason), .loginRefused(let reason): reason
         case .timeout, .noTurn: "a request timed out"
         case .overloaded: "too many requests are waiting"
         case .unencodable(let error): error.description
@@ -78,11 +76,6 @@ package final class NodeConnection {
     private let admission: Admission
     private let isAddressUnconfirmed: Bool
     private var state = State.opening
-    /// The protocol version that the handshake agreed on.
-    private var format = FormatVersion.first
-    /// Calls that are held back until the handshake reveals the node's version. An older node would close the
-    /// connection if it received them.
-    private var buffered: [(request: ClientRequest, deadline: NIODeadline, completion: Completion)] = []
     /// Whether calls wait for the login before their timeouts start.
     private let hasLoginTimeout: Bool
     private var loginWaiters: [() -> Void] = []
@@ -106,7 +99,7 @@ package final class NodeConnection {
     private(set) var wasRefused = false
     /// Calls that wait for an answer.
     package var callsInFlight: Int {
-        self.calls.count - self.freePlaces.count + self.buffered.count + self.loginWaiters.count
+        self.calls.count - self.freePlaces.count + self.loginWaiters.count
     }
     /// Whether an operation may be sent now. Otherwise it waits in the `NodeLine`.
     var hasRoom: Bool {
@@ -205,18 +198,6 @@ package final class NodeConnection {
         }
         let left = (deadline - NIODeadline.now()).nanoseconds
         guard left > 0 else { return self.later(completion, .timeout) }
-        if let (format, feature) = request.formatNeeded {
-            guard self.state == .open else { return self.bufferCall(request, deadline, completion) }
-            guard self.format >= format else {
-                let text =
-                    "\(self.address.place) runs a version that does not support \(feature): upgrade all nodes "
-                    + "to \(format.firstRelease ?? "") or later"
-                return self.later(completion, .unsupported(reason: text))
-            }
-        }
-        if self.state != .open, request.dependsOnFormat {
-            return self.bufferCall(request, deadline, completion)
-        }
         let place = self.freePlaces.popLast() ?? self.calls.count
         self.generation = (self.generation + 1) & 0xFFFF_FFFF
         let tag = self.generation << 32 | UInt64(place)
@@ -224,7 +205,7 @@ package final class NodeConnection {
             // Give the node a slightly shorter timeout, so that its timeout error arrives before the client's deadline.
             let milliseconds = UInt32(clamping: max(1, (left - min(left / 10, Self.answerMarginMax)) / 1_000_000))
             try FrameEncoder.encode(
-                request.downgraded(to: self.format), tag: tag, timeoutMilliseconds: milliseconds, into: &self.out)
+                request, tag: tag, timeoutMilliseconds: milliseconds, into: &self.out)
         } catch {
             if place < self.calls.count { self.freePlaces.append(place) }
             return self.later(completion, .unencodable(error))
@@ -240,12 +221,6 @@ package final class NodeConnection {
 
     /// Ends the connection; calls in flight fail.
     package func close() { self.end("closed by the client") }
-
-    /// Keeps a call until the connection is open, or until its deadline.
-    private func bufferCall(_ request: ClientRequest, _ deadline: NIODeadline, _ completion: @escaping Completion) {
-        self.buffered.append((request, deadline, completion))
-        if deadline < self.sweepAt { self.scheduleSweep(at: deadline) }
-    }
 
     private func later(_ completion: @escaping Completion, _ failure: CallFailure) {
         self.loop.assumeIsolated().execute { completion(.failure(failure)) }
@@ -279,11 +254,7 @@ package final class NodeConnection {
 
     private func sweepDeadlines() {
         let now = NIODeadline.now()
-        for call in self.buffered where call.deadline <= now {
-            self.later(call.completion, .notSent(reason: self.handshakeTimeoutReason))
-        }
-        self.buffered.removeAll { $0.deadline <= now }
-        var earliest = self.buffered.map(\.deadline).min() ?? NIODeadline.distantFuture
+        var earliest = NIODeadline.distantFuture
         var expired: [Completion] = []
         for place in self.calls.indices {
             guard let completion = self.calls[place].completion else { continue }
@@ -351,16 +322,11 @@ package final class NodeConnection {
             guard let welcome = reply.accepted, welcome.region == nil else {
                 return self.end("\(self.address.place) sent a message that is not valid on a client connection")
             }
-            let version = welcome.protocolVersion
-            guard (1...WireLimits.protocolVersion).contains(version) else {
-                return self.end(
-                    "\(self.address.place) uses protocol version \(version), which this client does not support")
-            }
+            if let reason = welcome.versionObjection { return self.refuse("\(self.address.place) \(reason)") }
             // Leave `wasRefused` false. Callers take a refusal as proof that the expected member is running, but this
             // answer came from another cluster.
             if let objection = self.admission(welcome) { return self.end("\(self.address.place) \(objection)") }
             self.decoder.completeHandshake()
-            self.format = FormatVersion(rawValue: version)
             self.onWelcome()
         case .response(Self.loginTag, let response): self.onLogin(response)
         case .response(WireLimits.goodbyeTag, .failed(.notMember)):
@@ -379,9 +345,9 @@ package final class NodeConnection {
         }
     }
 
-    /// Logs in before any call is sent, if the client has credentials and the node supports authentication.
+    /// Logs in before any call is sent, if the client has credentials .
     private func onWelcome() {
-        guard let login = self.login, self.format >= .access else { return self.open() }
+        guard let login = self.login else { return self.open() }
         var buffer = ByteBuffer()
         guard let request = login.request,
             (try? FrameEncoder.encode(request, tag: Self.loginTag, timeoutMilliseconds: 0, into: &buffer)) != nil
@@ -404,9 +370,6 @@ package final class NodeConnection {
 
     private func open() {
         self.state = .open
-        let buffered = self.buffered
-        self.buffered = []
-        for call in buffered { self.send(call.request, deadline: call.deadline, completion: call.completion) }
         let waiters = self.loginWaiters
         self.loginWaiters = []
         for waiter in waiters { waiter() }
@@ -425,8 +388,6 @@ package final class NodeConnection {
         self.channel?.close(promise: nil)
         self.channel = nil
         self.out = ByteBuffer()
-        for call in self.buffered { self.later(call.completion, failure) }
-        self.buffered = []
         if !self.loginWaiters.isEmpty { self.loginFailure = failure }
         for waiter in self.loginWaiters { self.loop.assumeIsolated().execute { waiter() } }
         self.loginWaiters = []
@@ -477,7 +438,7 @@ private final class Receiver: ChannelInboundHandler {
 extension ClientRequest {
     fileprivate var mayMoveLargeRecord: Bool {
         switch self {
-        case .admin(.compare), .admin(.explain): true
+        case .admin(.explain): true
         case .admin where self.isCut: true
         case .write(.put(let put)): put.skipsClientLimits && put.value.readableBytes > WireLimits.frameBytesMax
         case .get(let get): get.journal == .whole

@@ -271,7 +271,6 @@ package final class RoutedClient {
         case .lost(let reason): self.retryRead(operation, self.lost(reason))
         case .timeout: self.retryRead(operation, GyreError(Failure.timeout))
         case .loginRefused(let reason): operation.fail(.loginRefused(reason))
-        case .unsupported(let reason): operation.fail(.unsupported(reason))
         case .noTurn: operation.fail(.noTurn)
         case .overloaded: operation.fail(.crowded(at: line.address, self.options.waitingMax))
         case .unencodable(.frameTooLong(_, let bytesMax)):
@@ -367,7 +366,7 @@ package final class RoutedClient {
         case .notSent, .lost, .timeout, .loginRefused:
             line.noteFailure(at: .now(), reason: failure.reason)
             self.view.onStale?()
-        case .overloaded, .noTurn, .unencodable, .unsupported: break
+        case .overloaded, .noTurn, .unencodable: break
         }
     }
 

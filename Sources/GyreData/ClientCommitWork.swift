@@ -6,9 +6,7 @@ import NIOCore
 extension Executor {
     /// Runs a client's commit. The reply is `stored`, `exists` for a conflict, or another failure.
     package func commit(_ commit: ClientCommit, then: @escaping (ClientResponse) -> Void) {
-        // A cluster that is being founded has no format yet. The node checks the sizes again when it commits.
-        let format = self.store.diskFormat == .first ? .newest : self.store.diskFormat
-        if let failure = ClientCommitWork.objection(to: commit, in: format) {
+        if let failure = ClientCommitWork.objection(to: commit) {
             return then(.failed(failure))
         }
         self.run(ClientCommitWork(commit, then: then), on: commit.names, [.exclusive, .atomic, .headOnly])
@@ -27,11 +25,11 @@ private final class ClientCommitWork: Work {
     }
 
     /// Returns the reason to reject the commit before any key is locked, or nil if there is none.
-    static func objection(to commit: ClientCommit, in format: FormatVersion) -> Failure? {
+    static func objection(to commit: ClientCommit) -> Failure? {
         let count = Set(commit.names).count
         guard count > 0 else { return .badRequest("a transaction must include at least one key") }
         guard count <= TransactionLimits.keysMax else { return .tooLarge(limit: UInt64(TransactionLimits.keysMax)) }
-        let valueBytesMax = StringJournal.bytesMax(in: format)
+        let valueBytesMax = KeyState.valueBytesMax
         for write in commit.writes {
             guard let value = write.value else { continue }
             guard value.readableBytes <= valueBytesMax else { return .tooLarge(limit: UInt64(valueBytesMax)) }

@@ -98,7 +98,7 @@ package final class Execution {
         self.sender = sender
         self.isPlain = !mode.contains(.exclusive)
         // Sealing a list needs a transaction, which would ignore the quorums of `sender`.
-        self.maySeal = sender == nil && executor.store.diskFormat >= .segments
+        self.maySeal = sender == nil
         self.way = mode.contains(.readOnly) ? .unlocked : .leases
         self.transaction = Transaction(at: WallTime(milliseconds: 0))
         self.reservation = Reservation(in: executor.memory)
@@ -339,7 +339,7 @@ package final class Execution {
         var transaction = Transaction(
             at: self.executor.store.clusterTime, seed: self.executor.random.next(),
             wantsEvents: self.executor.wantsEvents)
-        (transaction.format, transaction.node) = (self.executor.store.diskFormat, self.executor.store.nodeID)
+        transaction.node = self.executor.store.nodeID
         transaction.maySeal = self.maySeal
         transaction.sealingRule = self.executor.sealingRule
         if self.way != .unlocked { transaction.sealingTable = self.executor.store.sealingTable }

@@ -87,7 +87,7 @@ extension KeyState {
         if let kind = self.kind {
             // Another region can replay only those journal entries that list removed increments (`HiddenNumbers`).
             let isListed = self.stored?.version.listsHiddenNumbers ?? false
-            let listsHidden = byRules && (isListed || isLinked && self.format >= .regionReplay)
+            let listsHidden = byRules && (isListed || isLinked)
             try self.encode(
                 kind, into: &put, &intent, mayAppend: mayAppend, byRules: byRules, listsHidden: listsHidden,
                 wholeBytesMax,
@@ -150,7 +150,7 @@ extension KeyState {
         }
         guard pages.count <= wholeBytesMax else { throw .deferred }
         put.value = pages.bytes
-        put.metadata = self.format >= .largeValues ? VersionMetadata.none.appending(to: .start) : .none
+        put.metadata = VersionMetadata.none.appending(to: .start)
     }
 
     private func encode(

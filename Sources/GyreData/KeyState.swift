@@ -48,7 +48,7 @@ package struct KeyState: Sendable {
         }
     }
 
-    /// The longest string, once the cluster has adopted `FormatVersion.largeValues`.
+    /// The longest string.
     package static let valueBytesMax = StringJournal.bytesMax
 
     package let name: ObjectName
@@ -67,8 +67,6 @@ package struct KeyState: Sendable {
     private(set) var isScanned = false
     /// The lock under which the key was read.
     package var lock: RequestID?
-    /// The newest format that the write may use.
-    var format = FormatVersion.first
     /// The size limits for collections in the key's bucket.
     package var limits = CollectionLimits.ordinary
 
@@ -167,8 +165,6 @@ package struct KeyState: Sendable {
         guard let value = self.value else { return 0 }
         return self.members?.bytes ?? self.pages?.count ?? value.readableBytes
     }
-    /// The longest string that may be stored.
-    package var stringBytesMax: Int { StringJournal.bytesMax(in: self.format) }
     /// The approximate memory use of the value.
     var footprint: Int {
         let items = self.members?.count(at: 0) ?? self.writtenRanges?.count ?? 0
@@ -237,7 +233,7 @@ package struct KeyState: Sendable {
     package mutating func put(_ value: ByteBuffer, expiry: UInt64? = nil, metadata: VersionMetadata = .none)
         throws(KeyError)
     {
-        guard value.readableBytes <= self.stringBytesMax else { throw .valueTooLarge(limit: self.stringBytesMax) }
+        guard value.readableBytes <= Self.valueBytesMax else { throw .valueTooLarge(limit: Self.valueBytesMax) }
         self.metadata = metadata
         self.pages = nil
         self.writtenRanges = nil
@@ -256,8 +252,8 @@ package struct KeyState: Sendable {
     @discardableResult
     package mutating func write(_ bytes: ByteBuffer, at offset: Int64) throws(KeyError) -> Int {
         guard self.kind == nil else { throw .wrongType }
-        guard offset <= self.stringBytesMax - bytes.readableBytes, self.bytes <= self.stringBytesMax else {
-            throw .valueTooLarge(limit: self.stringBytesMax)
+        guard offset <= Self.valueBytesMax - bytes.readableBytes, self.bytes <= Self.valueBytesMax else {
+            throw .valueTooLarge(limit: Self.valueBytesMax)
         }
         let range = Int(offset)..<Int(offset) + bytes.readableBytes
         let isLarge = max(self.bytes, range.upperBound) > StringJournal.thresholdBytes

@@ -41,7 +41,7 @@ final class SegmentSweep {
         guard now >= self.dueAt else { return }
         (self.last, self.notes, self.dueAt) = (self.notes, Notes(), .distantFuture)
         let store = self.executor.store
-        if store.diskFormat >= .segments, store.mayHaveKeys(in: SegmentID.bucket) {
+        if store.mayHaveKeys(in: SegmentID.bucket) {
             self.list(from: .start)
         } else {
             self.next()

@@ -17,8 +17,6 @@ package protocol Store: AnyObject {
     var removalTime: WallTime { get }
     /// Whether the clocks disagree, so that commands which depend on the time must be refused.
     var isTimeDisputed: Bool { get }
-    /// The format of the node's disk. Every node of the cluster runs a version that can read it.
-    var diskFormat: FormatVersion { get }
     /// Whether the cluster is linked to another region.
     var isLinked: Bool { get }
     /// The regions that may write lists; nil if the cluster is not a region.

@@ -30,7 +30,7 @@ package struct StreamState: Sendable {
             (headers.map(\.lastID) + [count > 0 ? EntryID(key: members[count - 1].key) : .zero]).max() ?? .zero
         header.maxDeletedID = headers.map(\.maxDeletedID).max() ?? .zero
         header.entriesAdded = max(headers.map(\.entriesAdded).max() ?? 0, UInt64(count))
-        // A stream may have no header, because nodes write none before `FormatVersion.streams`.
+        // A stream may have no header, because early releases stored none.
         self.isReconciled = headers.isEmpty || headers.count == 1 && headers[0].count == count
         (self.members, self.count) = (members, count)
         self.header = header
@@ -160,10 +160,10 @@ extension Transaction {
     package mutating func changeStream<Result>(_ key: Int = 0, _ body: (inout StreamState) -> Result) throws(KeyError)
         -> Result
     {
-        let (context, mayAddHeader) = (self[key].context, self.format >= .streams)
+        let context = self[key].context
         let bytesMax = self[key].limits.streamBytesMax
         let (result, concernsReaders) = try self[key].change(.stream) { members in
-            StreamState.change(&members, after: context, mayAddHeader: mayAddHeader) { stream in
+            StreamState.change(&members, after: context) { stream in
                 stream.bytesMax = bytesMax
                 return (body(&stream), stream.concernsReaders)
             }

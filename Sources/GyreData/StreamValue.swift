@@ -88,7 +88,7 @@ package struct StreamValue: Equatable, Sendable {
         }
     }
 
-    /// Fills an empty collection of the kind `stream`, which needs `FormatVersion.streams`.
+    /// Fills an empty collection of the kind `stream`.
     package func fill(_ members: inout Collection) {
         StreamState.change(&members, after: VersionVector()) { stream in
             for entry in self.entries { stream.add(entry) }

@@ -38,8 +38,6 @@ package struct Transaction: Sendable {
 
     /// The cluster time at which the keys were read.
     package let time: WallTime
-    /// The newest format that commands may write.
-    package var format = FormatVersion.newest
     /// The node that runs the transaction.
     package var node = NodeID(rawValue: 0)
     /// The only source of randomness for commands.
@@ -101,7 +99,6 @@ package struct Transaction: Sendable {
             return
         }
         invariant(!self.contains(key.name), "a key was read twice")
-        key.format = self.format
         self.keys.append(key)
         guard self.keys.count > Self.fewKeys else { return }
         for place in self.places.count..<self.keys.count { self.places[self.keys[place].name] = place }

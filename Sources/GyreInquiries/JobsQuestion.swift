@@ -93,7 +93,7 @@ package struct JobsQuestion: Question {
 
     package static let topic = Inquiry.Topic.jobs
 
-    /// If set, only the repair with this ID is reported, even if it has ended. Older versions ignore this field.
+    /// If set, only the repair with this ID is reported, even if it has ended.
     package let repair: UInt64?
 
     /// Asks about all jobs, or about one repair.

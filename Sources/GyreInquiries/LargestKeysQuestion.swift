@@ -11,8 +11,8 @@ package struct LargestKeysQuestion: Question {
         package var bytes: UInt64
         /// Whether the key is a collection that has reached `nearLimitPercent` of its size limit.
         package var isNearLimit: Bool
-        /// Whether the key is a collection so large that it needs a strict bucket. Nodes before 0.19.0 send nil.
-        package var isLargeCollection: Bool?
+        /// Whether the key is a collection so large that it needs a strict bucket.
+        package var isLargeCollection = false
 
         package init(bucket: [UInt8], key: [UInt8], type: String, bytes: UInt64, isNearLimit: Bool) {
             (self.bucket, self.key, self.type) = (bucket, key, type)
@@ -25,8 +25,8 @@ package struct LargestKeysQuestion: Question {
         package let keys: [Key]
         /// False if a larger key may be missing from `keys`.
         package let isComplete: Bool
-        /// Whether the node may have segments of long lists, which `keys` does not include; nil before 0.9.0.
-        package let hasSegments: Bool?
+        /// Whether the node may have segments of long lists, which `keys` does not include.
+        package let hasSegments: Bool
 
         package init(keys: [Key], isComplete: Bool, hasSegments: Bool) {
             (self.keys, self.isComplete, self.hasSegments) = (keys, isComplete, hasSegments)
@@ -44,8 +44,7 @@ package struct LargestKeysQuestion: Question {
     /// The number of keys to list.
     package let count: Int
 
-    /// Whether to list only collections that need a strict bucket, at least one per bucket. Nodes before 0.19.0 ignore
-    /// it.
+    /// Whether to list only collections that need a strict bucket, at least one per bucket. Nil means false.
     package let onlyLargeCollections: Bool?
 
     package init(count: Int, onlyLargeCollections: Bool? = nil) {

@@ -6,8 +6,8 @@ package struct RegionsQuestion: Question {
         /// The name of the node's region; empty if it has none.
         package let region: String
         package let links: [LinkFigures]
-        /// Whether the node runs with `--region-links off`; nil before 0.13.0.
-        package let hasLinksOff: Bool?
+        /// Whether the node runs with `--region-links off`.
+        package let hasLinksOff: Bool
         private let removalCode: UInt64?
 
         package init(region: String, links: [LinkFigures], removal: RemovalCause?, hasLinksOff: Bool) {

@@ -37,10 +37,10 @@ package struct KnownUsers: Question {
         package let removed: [String]
         /// Whether the access mode of the cluster has ever been set.
         package let hasMode: Bool
-        /// Whether more users were removed than `removed` lists; nil from an older version, which lists all.
-        package let hasForgottenUsers: Bool?
+        /// Whether more users were removed than `removed` lists.
+        package let hasForgottenUsers: Bool
 
-        package init(present: [String], removed: [String], hasMode: Bool, hasForgottenUsers: Bool? = nil) {
+        package init(present: [String], removed: [String], hasMode: Bool, hasForgottenUsers: Bool) {
             self.hasForgottenUsers = hasForgottenUsers
             self.present = present
             self.removed = removed

@@ -7,11 +7,19 @@ extension MemberRecord {
     private static let holdFormatLabel = "hold-format"
     private static let noClusterIDLabel = "no-cluster-id"
 
+    // A stored record keeps the labels of the version that its node last ran, which may be any earlier one.
+    private static let unlabeledFormat = FormatVersion(rawValue: 2)
+    private static let unlabeledDiskFormat = FormatVersion(rawValue: 1)
+    private static let firstFormatWithClusterID = FormatVersion(rawValue: 19)
+
     /// The newest format that the node's program can read.
-    package var format: FormatVersion { self.version(Self.formatLabel) ?? .unversioned }
+    package var format: FormatVersion { self.version(Self.formatLabel) ?? Self.unlabeledFormat }
 
     /// The format that a program must support to open the node's data directory.
-    package var diskFormat: FormatVersion { self.version(Self.diskFormatLabel) ?? .first }
+    package var diskFormat: FormatVersion { self.version(Self.diskFormatLabel) ?? Self.unlabeledDiskFormat }
+
+    /// Whether the node has recorded the current format in its data directory.
+    package var hasAdoptedCurrent: Bool { self.diskFormat >= .current }
 
     /// Whether the node's operator keeps the cluster from adopting a newer format, so that a rollback stays possible.
     package var holdsFormat: Bool {
@@ -23,9 +31,12 @@ extension MemberRecord {
         }
     }
 
-    /// Whether the node has a cluster ID. A record with a disk format from before cluster IDs has no label for this.
+    /// Whether the node has a cluster ID. Earlier releases show that it has none by a low disk format, not by a label.
     package var hasClusterID: Bool {
-        get { self.diskFormat >= .clusterIdentity && !self.labels.contains { $0.name == Self.noClusterIDLabel } }
+        get {
+            self.diskFormat >= Self.firstFormatWithClusterID
+                && !self.labels.contains { $0.name == Self.noClusterIDLabel }
+        }
         set {
             self.labels.removeAll { $0.name == Self.noClusterIDLabel }
             if !newValue { self.labels.append(MemberLabel(name: Self.noClusterIDLabel, value: "yes")) }
@@ -37,7 +48,7 @@ extension MemberRecord {
     package mutating func note(format: FormatVersion, disk: FormatVersion) {
         self.labels.removeAll { $0.name == Self.formatLabel || $0.name == Self.diskFormatLabel }
         self.labels.append(MemberLabel(name: Self.formatLabel, value: format.description))
-        if disk > .first { self.labels.append(MemberLabel(name: Self.diskFormatLabel, value: disk.description)) }
+        self.labels.append(MemberLabel(name: Self.diskFormatLabel, value: disk.description))
         self.labels.sort()
     }
 
@@ -46,39 +57,32 @@ extension MemberRecord {
     }
 }
 
-/// A format is written only when every member can read it, including members that are down.
+/// The current format is written only when every member can read it, including members that are down.
 extension Membership {
-    /// Whether the program of every member reads `format`.
-    package func allMembersRead(_ format: FormatVersion) -> Bool { self.allMembers { $0.format >= format } }
+    /// Whether the program of every member reads the current format.
+    package var allMembersReadCurrent: Bool { self.allMembers { $0.format >= .current } }
 
-    /// Whether the cluster may rely on `format`: all members read it, and have recorded it in their data directories so
-    /// that they cannot be downgraded.
-    ///
-    /// For a format that leaves nothing on disk, it is enough that all members read it.
-    package func allMembersHaveAdopted(_ format: FormatVersion) -> Bool {
-        self.allMembersRead(format) && (!format.staysOnDisks || self.allMembers { $0.diskFormat >= format })
-    }
-
-    /// Whether this node may be the first to adopt `format`: all members read it and are up, and none has `holdsFormat`
-    /// set.
+    /// Whether this node may be the first to adopt the current format: all members read it and are up, and none has
+    /// `holdsFormat` set.
     ///
     /// All members must be up because one that is down may be in the middle of a downgrade.
-    package func mayLeadAdoption(of format: FormatVersion) -> Bool {
-        self.allMembers { $0.liveness != .dead && !$0.holdsFormat && $0.format >= format }
+    package var mayLeadAdoption: Bool {
+        self.allMembers { $0.liveness != .dead && !$0.holdsFormat && $0.format >= .current }
     }
 
-    /// Raises the format of the local disk. The other members follow, so this cannot be undone.
-    package mutating func adopt(_ format: FormatVersion, into effects: inout [MembershipEffect]) {
-        guard self.me.diskFormat < format else { return }
-        self.setDiskFormat(format, into: &effects)
+    /// Raises the local disk to the current format. The other members follow, so this cannot be undone.
+    package mutating func adoptCurrentFormat(into effects: inout [MembershipEffect]) {
+        guard !self.me.hasAdoptedCurrent else { return }
+        self.setDiskFormat(.current, into: &effects)
         self.finish(into: &effects)
     }
 
-    /// Lowers the format of the local disk. This is safe only for a node that stores no data and has met no other node.
-    package mutating func resetFormat(to format: FormatVersion, into effects: inout [MembershipEffect]) {
+    /// Lowers the local disk to the previous format. This is safe only for a node that stores no data and has met no
+    /// other node.
+    package mutating func resetFormat(into effects: inout [MembershipEffect]) {
         precondition(self.peers.isEmpty, "another node may rely on the format of the local disk")
-        guard self.me.diskFormat > format else { return }
-        self.setDiskFormat(format, into: &effects)
+        guard self.me.hasAdoptedCurrent else { return }
+        self.setDiskFormat(.previous, into: &effects)
         self.finish(into: &effects)
     }
 
@@ -98,17 +102,16 @@ extension Membership {
         self.finish(into: &effects)
     }
 
-    /// Adopts the newest format that another member has adopted. `holdsFormat` does not prevent this, because that
+    /// Adopts the current format if another member has adopted it. `holdsFormat` does not prevent this, because that
     /// member may already send data in the format.
     mutating func followDisks(into effects: inout [MembershipEffect]) {
-        var format = self.me.diskFormat
-        for peer in self.peers where peer.record.state != .removed { format = max(format, peer.record.diskFormat) }
-        guard format > self.me.diskFormat, self.allMembersRead(format) else { return }
-        self.setDiskFormat(format, into: &effects)
+        guard !self.me.hasAdoptedCurrent, !self.allMembers({ !$0.hasAdoptedCurrent }), self.allMembersReadCurrent
+        else { return }
+        self.setDiskFormat(.current, into: &effects)
     }
 
     private mutating func setDiskFormat(_ format: FormatVersion, into effects: inout [MembershipEffect]) {
-        effects.append(.keepFormat(format))
+        effects.append(.keepFormat(isCurrent: format == .current))
         self.me.note(format: self.me.format, disk: format)
         self.me.recordVersion = Membership.raised(self.me.recordVersion)
         self.noteLocalChange()

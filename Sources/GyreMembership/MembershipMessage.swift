@@ -56,9 +56,9 @@ package enum MembershipEffect: Hashable, Sendable {
     case becameNormal
     /// Store `members` on disk for the next start. This is not urgent, because any member can resend lost records.
     case persist
-    /// Record this format in the data directory, so that older programs refuse to open it. This must finish before any
+    /// Record the current or the previous format in the data directory. This must finish before any
     /// later effect is performed.
-    case keepFormat(FormatVersion)
+    case keepFormat(isCurrent: Bool)
     /// Another process seems to use this node's ID, or the address is an unknown alias of this node's own address.
     case duplicateIdentity(PeerAddress)
     /// A peer remembers a higher lease number than this node has, so the disk was restored from a copy.

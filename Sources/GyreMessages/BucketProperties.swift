@@ -133,7 +133,7 @@ package struct BucketReport: Hashable, Sendable {
     package var writes: UInt8
     /// The requested buckets, sorted by name.
     package var buckets: [BucketRecord]
-    /// One entry for each of `buckets`, in the same order; empty before `FormatVersion.ballots`.
+    /// One entry for each of `buckets`, in the same order.
     package var strictness: [BucketStrictness]
 
     /// The entry of `strictness` for one of `buckets`, if the node sent any.

@@ -49,15 +49,15 @@ package struct BucketRecord: Hashable, Sendable {
     /// Whether all properties were reset.
     package var isRemoved: Bool { self.properties.isEmpty }
 
-    /// Whether the properties have different versions. Only such a record needs `FormatVersion.regionReplay`.
+    /// Whether the properties have different versions.
     package var hasPropertyVersions: Bool { self.versions.contains { $0 != self.versions[0] } }
 
-    /// The record for clients and older nodes, in which all properties have the version of the latest change.
+    /// The record for clients, in which all properties have the version of the latest change.
     package var withoutPropertyVersions: BucketRecord {
         BucketRecord(name: self.name, properties: self.properties, version: self.version)
     }
 
-    /// A copy without the `home` property, for backups and for clients that do not support regions.
+    /// A copy without the `home` property, for backups.
     package var withoutHome: BucketRecord {
         var record = self
         record.properties.home = nil

@@ -126,8 +126,6 @@ package struct StatusReport: Hashable, Sendable {
     /// The prefix of a counter whose name ends with a transaction ID, `_` and a node ID. It holds how many milliseconds
     /// the transaction has waited for that node, which is one of its `Parties.deciders`.
     package static let transactionWaits = "transaction_waits_"
-    /// The counter that is 1 while transactions are not atomic, because a member's software or disk format is too old.
-    package static let transactionsOff = "transactions_off"
 
     /// The hints that are stored for one node.
     package struct Backlog: Hashable, Sendable {
@@ -219,8 +217,6 @@ package enum ClientResponse: Hashable, Sendable {
     indirect case ring(RingReport)
     /// The answer to `list`.
     indirect case listed(ListedNames)
-    /// The answer to `compare`.
-    indirect case compared(ExchangeAnswer)
     /// The answer to `cut`.
     indirect case cut(CutResponse)
     /// The answer to `moment`.

@@ -52,14 +52,13 @@ package struct PutRequest: Hashable, Sendable {
     package var metadata: VersionMetadata
     /// The TTL in milliseconds; nil for the bucket's default. Without a default, the value does not expire.
     package var timeToLiveMilliseconds: UInt64?
-    /// The time at which the value expires, for a write that preserves an expiry. It requires a TTL, which only nodes
-    /// older than `FormatVersion.exactExpiry` use.
+    /// The time at which the value expires, for a write that preserves an expiry. It requires a TTL, which it
+    /// overrides.
     package var exactExpiry: WallTime?
     /// Whether the put fails if the object already has a value.
     package var ifAbsent: Bool
     /// Whether the put is conditional. The key is read under its lock, and the put fails with `exists` unless the key
-    /// has a value and `seen` covers all of its writes. The node that takes the lock clears this flag. Since
-    /// `FormatVersion.openPromises`.
+    /// has a value and `seen` covers all of its writes. The node that takes the lock clears this flag.
     package var ifUnchanged = false
     /// See `WriteRequest.isDelegable`.
     package var isDelegable = false
@@ -71,12 +70,11 @@ package struct PutRequest: Hashable, Sendable {
     /// is nil, the coordinator chooses the timestamp.
     package var time: HybridTime?
     /// Whether the put restores data that a cluster stored before. Merges can grow a key beyond the limits for clients,
-    /// so only `Siblings.siblingsDecodedMax` and `Siblings.restoredBytesMax` apply to it. Sent from
-    /// `FormatVersion.safeguards` on.
+    /// so only `Siblings.siblingsDecodedMax` and `Siblings.restoredBytesMax` apply to it.
     package var skipsClientLimits = false
     /// How much of the space reserved on a full disk the put may use.
     package var diskNeed = DiskNeed.addition
-    /// The ballot of a write to a strict key. Only nodes set it, from `FormatVersion.ballots` on.
+    /// The ballot of a write to a strict key. Only nodes set it.
     package var proposal: WriteProposal?
 
     /// A put with the cluster's default quorum.
@@ -148,7 +146,7 @@ package struct GetRequest: Hashable, Sendable {
     /// open. Never on the wire.
     package var expectsWrite = false
     /// Whether the reader knows that the journal has hash fields with a TTL. The node cannot detect this itself if it
-    /// reads only the journal's tail. Sent from `FormatVersion.openPromises` on.
+    /// reads only the journal's tail.
     package var hasExpiringFields = false
 
     /// A get with the cluster's default quorum.
@@ -200,7 +198,7 @@ package indirect enum WriteRequest: Hashable, Sendable {
     }
 
     /// Whether the owner that receives this forwarded write may forward it once more. The owner does so to avoid adding
-    /// its own entry to a causal context that is already long. Since `FormatVersion.openPromises`.
+    /// its own entry to a causal context that is already long.
     package var isDelegable: Bool {
         switch self {
         case .put(let put): put.isDelegable
@@ -251,8 +249,6 @@ package enum AdminRequest: Hashable, Sendable {
     case bucketSet(BucketName, [BucketChange])
     /// Reports or changes the ring.
     case ring(RingRequest)
-    /// Queries this node's replica of a partition with an anti-entropy question. Only read-only questions are allowed.
-    case compare(partition: UInt32, ExchangeQuestion)
     /// Returns a `Moment` that covers everything written in the cluster so far. Only nodes set `after`, when they ask
     /// each other. The receiver then answers only for itself, and gives its future writes timestamps later than
     /// `after`.

@@ -35,8 +35,7 @@ package enum ExchangeQuestion: Hashable, Sendable {
 
     /// Asks whether the receiver's Merkle tree has this root hash.
     case root(UInt64)
-    /// Like `root`, but the receiver first waits for its current locks and operations on strict keys to end. Since
-    /// `FormatVersion.openPromises`.
+    /// Like `root`, but the receiver first waits for its current locks and operations on strict keys to end.
     case gatedRoot(UInt64)
     /// Requests the leaves below the inner nodes whose bits are set in `mask`.
     case leaves(mask: UInt32)
@@ -157,11 +156,10 @@ package enum RepairMessage: Hashable, Sendable {
     /// Cancels the repair.
     case cancel(id: UInt64)
     /// Reports that `owner` has missed a write that no hint covers, in a partition that the sender does not own. The
-    /// receiver must compare the partition with `owner`. Not answered. Since `FormatVersion.safeguards`.
+    /// receiver must compare the partition with `owner`. Not answered.
     case missed(owner: NodeID, partition: UInt32)
     /// Asks which leaves of one partition the receiver cannot vouch for, once its operations on these tokens have
-    /// ended. The message is a marker: it arrives after everything that the sender has sent before. This and the
-    /// following messages exist since `FormatVersion.gaps`.
+    /// ended. The message is a marker: it arrives after everything that the sender has sent before.
     case askGaps(tag: UInt64, first: Token, last: Token)
     /// The answer to `askGaps`, with one bit for each leaf. It has no words if the operations did not end in time.
     case gaps(tag: UInt64, words: [UInt64])

@@ -89,7 +89,7 @@ extension Failure {
         case .longList: "the list is stored in segments, which this request cannot read"
         case .corrupt: "the record is corrupt on every replica that responded"
         case .missingSegment: "a segment of the list is missing"
-        case .notAtomic: "the transaction cannot be atomic while a node is down or runs an older version"
+        case .notAtomic: "the transaction cannot be atomic while a node is down"
         case .exists: "the key already exists"
         case .lockBusy: "the key is locked by another request"
         case .conflict: "another request changed the key concurrently"

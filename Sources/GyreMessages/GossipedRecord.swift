@@ -67,7 +67,7 @@ package enum GossipMessage<Record: GossipedRecord>: Hashable, Sendable {
     /// Records to merge. If `wantsRest` is true, they are the sender's whole table, and a receiver with a different
     /// table sends its table back.
     case records([Record], wantsRest: Bool)
-    /// Like `records`, for a table that has origins; since `FormatVersion.recordOrigins`.
+    /// Like `records`, for a table that has origins.
     case recordsWithOrigins(RecordBatch<Record>, wantsRest: Bool)
 
     /// Creates the message in the oldest format that can represent `batch`.

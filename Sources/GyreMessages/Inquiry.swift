@@ -126,7 +126,7 @@ extension AdminRequest {
     /// relayed.
     package var mayBeRelayed: Bool {
         switch self {
-        case .status, .compare, .cut, .inquire, .ring, .repair, .repairCounts, .repairCancel: true
+        case .status, .cut, .inquire, .ring, .repair, .repairCounts, .repairCancel: true
         default: false
         }
     }

@@ -36,8 +36,7 @@ package enum RecordRole: UInt8, Hashable, Sendable {
     case proposal = 1
     /// Like `proposal`, but only while the replica still holds the lock under which it promised that ballot.
     case confirmation = 2
-    /// Like `confirmation`, but the versions are not new: every owner that granted the lock already stores them. Since
-    /// `FormatVersion.openPromises`.
+    /// Like `confirmation`, but the versions are not new: every owner that granted the lock already stores them.
     case reaffirmation = 3
 }
 
@@ -72,7 +71,7 @@ package enum PeerMessage: Hashable, Sendable {
     /// journal.
     case behind(tag: UInt64, JournalMark)
     /// The answer to `fetch`. `promised` is the highest ballot under which another request may have written the key
-    /// without this replica. Since `FormatVersion.openPromises`.
+    /// without this replica.
     case fetched(tag: UInt64, FetchOutcome, promised: WriteBallot = .zero)
     /// Coordinate this client operation; it is not forwarded again.
     case forward(tag: UInt64, timeoutMilliseconds: UInt32, ClientRequest)
@@ -83,9 +82,9 @@ package enum PeerMessage: Hashable, Sendable {
     /// A message about a transaction over several objects.
     indirect case transaction(TransactionID, TransactionMessage)
     /// The sender's clocks. This is the first message of a connection, and is repeated periodically. `others` are the
-    /// clocks of other members, since `FormatVersion.safeguards`.
+    /// clocks of other members.
     case clocks(wall: WallTime, hybrid: HybridTime, others: [ClockReading] = [])
-    /// A request for the receiver's clocks, or its answer. Requires `FormatVersion.openPromises`.
+    /// A request for the receiver's clocks, or its answer.
     indirect case clockProbe(tag: UInt64, ClockProbe)
     /// A message about the garbage collection of tombstones.
     indirect case tombstones(TombstoneMessage)
@@ -246,9 +245,9 @@ package enum HelloReply: Hashable, Sendable {
     /// The connection is open.
     case welcome(protocolVersion: UInt16, cluster: String, node: NodeID)
     /// Like `welcome`, but also names the sender's region, so that a peer of a different region can close the
-    /// connection. It is sent if the node has a region and the peer supports `FormatVersion.regions`.
+    /// connection. It is sent if the node has a region .
     case welcomeInRegion(protocolVersion: UInt16, cluster: String, node: NodeID, region: String)
-    /// Like `welcome`, with the fields that `FormatVersion.clusterIdentity` added.
+    /// Like `welcome`, with all fields of `Welcome`.
     case welcomeWithID(Welcome)
     /// The connection is refused. The human-readable reason names the mismatch.
     case refused(reason: String)

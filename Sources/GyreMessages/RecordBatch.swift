@@ -32,7 +32,7 @@ package struct RecordBatch<Record: GossipedRecord>: Hashable, Sendable {
         self.lineages = Array(repeating: .permanent, count: records.count)
     }
 
-    /// Whether the batch needs `FormatVersion.recordOrigins`.
+    /// Whether the batch must be encoded with its origins.
     package var hasOrigins: Bool {
         self.hasForgottenNames || !self.forgotten.isEmpty || self.lineages.contains { !$0.isPermanent }
     }

@@ -36,17 +36,9 @@ package struct ReplicasChange: Sendable {
     package func objection(nodes: Int, silent: [NodeID]) -> String? {
         guard self.state.version > 0 else { return "the cluster is still forming; try again in a moment" }
         if self.isGranted { return nil }
-        if let old = self.members.first(where: { $0.format < .replicas }) {
-            return
-                "\(old.name) runs version \(old.softwareVersion), which cannot change the number of replicas; "
-                + "upgrade all nodes to 0.7.0 or later first"
-        }
         guard self.state.next == nil else { return Self.busy }
-        // Refuse while a node is unreachable. The change would wait for every owner. Members that
-        // are not owners must also be up, unless their disks already have the required format.
-        if let away = self.members.first(where: {
-            silent.contains($0.node) || $0.liveness == .dead && $0.diskFormat < .replicas
-        }) {
+        // Refuse while an owner is unreachable, because the change would wait for it.
+        if let away = self.members.first(where: { silent.contains($0.node) }) {
             return
                 "\(away.name) cannot be reached, and changing the number of replicas requires all nodes; "
                 + "run 'gyre status' for advice"

@@ -9,20 +9,14 @@ package enum RingMessage: Hashable, Sendable {
     /// The ring state that the sender has on disk. If `wantsRest` is true, a receiver with newer information sends its
     /// state back.
     case state(RingState, wantsRest: Bool)
-
-    /// The oldest format that can represent this message.
-    package var format: FormatVersion {
-        guard case .state(let state, _) = self else { return .first }
-        return state.format
-    }
 }
 
 /// The encoding of a ring state, on the wire and on disk. See docs/internals/storage-format.md for the layout.
 extension RingState {
     private static let documentVersion: UInt8 = 0x01
-    /// The version byte of a state that includes N; since `FormatVersion.replicas`.
+    /// The version byte of a state that includes N.
     private static let versionWithReplicas: UInt8 = 0x02
-    /// The first byte of a state with a committed or a proposed cluster ID; since `FormatVersion.clusterIdentity`.
+    /// The first byte of a state with a committed or a proposed cluster ID.
     private static let committedIDPrefix: UInt8 = 0x03
     private static let proposedIDPrefix: UInt8 = 0x04
     /// The minimum encoded size of a member: node, place, weight and length-prefixed zone.
@@ -34,7 +28,6 @@ extension RingState {
     private enum Change: UInt8 {
         case stable = 0
         case proposed = 1
-        /// This case and `withCancellation` exist since `FormatVersion.ringCancellation`.
         case cancelable = 2
         case withCancellation = 3
     }
@@ -43,13 +36,6 @@ extension RingState {
         if self.next == nil { return .stable }
         if self.cancellation != nil { return .withCancellation }
         return self.isCancelable ? .cancelable : .proposed
-    }
-
-    /// The oldest format that can represent this state.
-    package var format: FormatVersion {
-        if self.isCancelable { return .ringCancellation }
-        if self.anyClusterID != nil { return .clusterIdentity }
-        return self.replicas == nil ? .first : .replicas
     }
 
     /// Appends the cluster ID if there is one, the encoding's version byte, the current and next N if the state has
@@ -151,25 +137,6 @@ extension RingState {
             nodes.append(node)
         }
         return nodes
-    }
-
-    /// This state as an ordinary change, for clients that do not support cancellation.
-    package var withoutCancellation: RingState {
-        RingState(
-            version: self.version, base: self.base, next: self.next, marks: self.marks, replicas: self.replicas,
-            nextReplicas: self.nextReplicas, clusterID: self.clusterID, nextClusterID: self.nextClusterID)
-    }
-
-    /// This state without N and the cluster ID, for nodes that support neither.
-    package var withoutReplicas: RingState {
-        RingState(version: self.version, base: self.base, next: self.next, marks: self.marks)
-    }
-
-    /// This state without the cluster ID, for nodes that do not support it.
-    package var withoutClusterID: RingState {
-        RingState(
-            version: self.version, base: self.base, next: self.next, marks: self.marks, replicas: self.replicas,
-            nextReplicas: self.nextReplicas)
     }
 
     /// A hash of the encoding. Equal states have equal hashes.

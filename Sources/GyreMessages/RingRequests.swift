@@ -14,10 +14,9 @@ package enum RingRequest: Hashable, Sendable {
     case remove(NodeID, isForced: Bool)
     /// Makes the first node, which must not own partitions yet, join in place of the second.
     case takePlace(NodeID, of: NodeID)
-    /// Changes N to a value from 1 to 7. It is answered when the proposal is on disk. Since `FormatVersion.replicas`.
+    /// Changes N to a value from 1 to 7. It is answered when the proposal is on disk.
     case replicas(Int)
-    /// Puts a joining node on hold, or returns a leaving owner to `normal`. This request, `cancel` and `takeOver` exist
-    /// since `FormatVersion.ringCancellation`.
+    /// Puts a joining node on hold, or returns a leaving owner to `normal`.
     case withdraw(NodeID)
     /// Cancels the change that starts from this version of the ring. It has no effect until the proposal is decided.
     case cancel(version: UInt64)
@@ -25,19 +24,10 @@ package enum RingRequest: Hashable, Sendable {
     /// needs no ring change.
     case takeOver(NodeID, of: NodeID)
 
-    /// The refusal to cancel a proposal of an older format.
+    /// The refusal to cancel a proposal that is not cancelable.
     package static let uncancelable =
-        "this ring change cannot be canceled, because it began before all nodes had adopted the data format of version "
-        + "0.25.0, for example while hold-format was on"
-
-    /// The oldest format that has this request.
-    package var format: FormatVersion {
-        switch self {
-        case .report, .join, .leave, .remove, .takePlace: .first
-        case .replicas: .replicas
-        case .withdraw, .cancel, .takeOver: .ringCancellation
-        }
-    }
+        "this ring change cannot be canceled, because it gives the cluster its ID or began before an upgrade; "
+        + "start or remove the nodes that are down, so that it can finish"
 
     /// The node that must execute the request; nil if any node can.
     package var subject: NodeID? {

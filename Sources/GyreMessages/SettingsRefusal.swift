@@ -1,4 +1,4 @@
-package import GyreBase
+import GyreBase
 package import GyreMembership
 
 /// Why a node refuses the handshake of another: they belong to different clusters, partition the ring differently, or
@@ -49,14 +49,8 @@ package struct SettingsRefusal: Hashable, Sendable {
             + "a seed must be in the same region"
     }
 
-    /// Creates a refusal for a peer that supports only the format `yours`, although this node stores records in the
-    /// newer format `needed`.
-    package init(needed: FormatVersion, yours: FormatVersion) {
-        self.reason =
-            Self.beginning
-            + "this cluster uses format \(needed), but the connecting node supports only format \(yours); "
-            + "upgrade that node"
-    }
+    /// Creates a refusal for any other difference.
+    package init(difference: String) { self.reason = Self.beginning + difference }
 
     /// Whether `reason` is the text of a `SettingsRefusal`.
     package static func isOne(_ reason: String) -> Bool { reason.hasPrefix(Self.beginning) }

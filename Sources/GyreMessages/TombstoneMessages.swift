@@ -28,10 +28,8 @@ package enum TombstoneMessage: Hashable, Sendable {
     /// To the leader: the sender's durable tombstones, sorted. The list is complete up to the token `last`.
     case listed(round: UInt64, marks: [TombstoneMark], last: Token)
     /// From the leader: all owners have listed their tombstones, so finish the operations that began before now.
-    case finish(round: UInt64)
-    /// Like `finish`, but also lists the tombstones that may be dropped. Members need the list if their clients `WATCH`
-    /// keys. Since `FormatVersion.transactions`.
-    case finishFor(round: UInt64, marks: [TombstoneMark])
+    /// `marks` lists the tombstones that may be dropped. Members need the list if their clients `WATCH` keys.
+    case finish(round: UInt64, marks: [TombstoneMark])
     /// To every member: the operations that the sender began before `finish` have ended, and it stores no hints.
     case marker(round: UInt64)
     /// To the leader: the sender has received `marker` from all members, and has not stored or read a hint since it
@@ -45,8 +43,8 @@ package enum TombstoneMessage: Hashable, Sendable {
     /// The round that the message belongs to.
     package var round: UInt64 {
         switch self {
-        case .list(let round, _, _, _), .listed(let round, _, _), .finish(let round), .marker(let round),
-            .quiet(let round), .drop(let round, _), .refused(let round), .finishFor(let round, _):
+        case .list(let round, _, _, _), .listed(let round, _, _), .marker(let round),
+            .quiet(let round), .drop(let round, _), .refused(let round), .finish(let round, _):
             round
         }
     }

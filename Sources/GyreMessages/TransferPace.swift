@@ -5,15 +5,13 @@
 package struct TransferPace: Hashable, Sendable {
     /// The minimum share of the moving partitions that a node must gain to fetch at the rate `keysAlone`.
     package static let aloneShareLeast = 0.5
+    /// Without this counter, the previous release divides `keysShared` among the nodes.
     private static let perNodeCounter = "pace_per_node"
 
     /// Keys fetched per second when the node gains most of the moving partitions.
     package var keysAlone: UInt64 = 57_000
-    /// Keys per second when several nodes gain partitions.
+    /// Keys per second for each of several nodes that gain partitions.
     package var keysShared: UInt64 = 20_000
-    /// Whether each node that gains partitions fetches at the rate `keysShared`. Older versions divide the rate among
-    /// those nodes.
-    package var isPerNode = false
     /// Bytes fetched per second.
     package var bytes: UInt64 = 64 << 20
     /// Steps per second, summed over all partitions that the node hands over. A step either compares a partition with
@@ -36,18 +34,16 @@ package struct TransferPace: Hashable, Sendable {
                 self[keyPath: path] = max(1, counter.value)
             }
         }
-        self.isPerNode = report?.counters.contains { $0.name == Self.perNodeCounter && $0.value > 0 } ?? false
     }
 
     /// The rates as counters of a status report.
     package var counters: [StatusReport.Counter] {
         Self.fields.map { StatusReport.Counter(name: $0.name, value: self[keyPath: $0.path]) }
-            + [StatusReport.Counter(name: Self.perNodeCounter, value: self.isPerNode ? 1 : 0)]
+            + [StatusReport.Counter(name: Self.perNodeCounter, value: 1)]
     }
 
     /// Keys per second for a node that gains `share` (0 to 1) of all moving partitions.
     package func keysPerSecond(share: Double) -> Double {
-        guard share < Self.aloneShareLeast else { return Double(self.keysAlone) }
-        return max(1, Double(self.keysShared) * (self.isPerNode ? 1 : share))
+        Double(share < Self.aloneShareLeast ? self.keysShared : self.keysAlone)
     }
 }

@@ -10,8 +10,7 @@ package struct Welcome: Hashable, Sendable {
     package var node: NodeID
     /// The accepting node's region. It is sent only to peers.
     package var region: String?
-    /// The accepting node's cluster ID; nil if it has none yet, or if either side is older than
-    /// `FormatVersion.clusterIdentity`.
+    /// The accepting node's cluster ID; nil if it has none yet.
     package var clusterID: ClusterID?
     /// The name of an unreachable owner that had the same address as the connecting peer. If the peer's disk was wiped,
     /// this tells it that it was a member of this cluster.
@@ -30,14 +29,32 @@ package struct Welcome: Hashable, Sendable {
     }
 }
 
+extension Hello {
+    /// The reason for refusing a node or client that is older than the previous release; nil for any other.
+    package var versionObjection: String? {
+        guard self.protocolVersion < FormatVersion.previous.rawValue else { return nil }
+        return "Gyre \(FormatVersion.currentRelease) does not accept nodes or clients before "
+            + "\(FormatVersion.previousRelease); upgrade the program that connects"
+    }
+}
+
+extension Welcome {
+    /// Why this program cannot talk to the accepting node, as a predicate with a remedy; nil if it can.
+    package var versionObjection: String? {
+        let format = FormatVersion(rawValue: self.protocolVersion)
+        if format > .current { return "uses protocol version \(format), which this version does not support" }
+        guard format < .previous else { return nil }
+        return "runs a version before \(FormatVersion.previousRelease), which Gyre \(FormatVersion.currentRelease) "
+            + "cannot talk to; upgrade its cluster"
+    }
+}
+
 extension HelloReply {
-    /// Creates the reply for `welcome`. It uses the oldest case that can carry the fields that are set, and omits
-    /// fields that the negotiated protocol version does not support.
+    /// Creates the reply for `welcome`. It uses the shortest case that can carry the fields that are set.
     package init(_ welcome: Welcome) {
-        let format = FormatVersion(rawValue: welcome.protocolVersion)
-        if format >= .clusterIdentity, welcome.clusterID != nil || welcome.missingOwner != nil {
+        if welcome.clusterID != nil || welcome.missingOwner != nil {
             self = .welcomeWithID(welcome)
-        } else if format >= .regions, let region = welcome.region {
+        } else if let region = welcome.region {
             self = .welcomeInRegion(
                 protocolVersion: welcome.protocolVersion, cluster: welcome.cluster, node: welcome.node, region: region)
         } else {

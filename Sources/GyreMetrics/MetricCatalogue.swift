@@ -73,7 +73,7 @@ package enum MetricCatalogue {
             "Transactions that were too large to commit atomically and ran in parts."),
         counter(
             "transactions_not_atomic", "transactions",
-            "Transactions that ran one key at a time because a node was down or ran an older version."),
+            "Transactions that ran one key at a time because a node was down."),
         counter(
             "transactions_bypassed", "transactions",
             "Open transactions whose locks were ignored because too many nodes were down to resolve them."),
@@ -126,7 +126,7 @@ package enum MetricCatalogue {
         gauge("tombstones", "keys", "Deleted or expired keys for which this node still stores a tombstone."),
         gauge(
             "tombstones_wait_for", "members",
-            "Members that block tombstone garbage collection because they are down or run an older version."),
+            "Members that block tombstone garbage collection because they are down."),
         counter("tombstones_collected", "keys", "Tombstones removed from this node by garbage collection."),
         counter("objects_scanned", "keys", "Keys read by storage scans."),
         counter("record_cache_hits", "reads", "Reads served from the record cache."),

@@ -30,8 +30,8 @@ package struct Node: ~Copyable {
     package internal(set) var otherRing: Ring?
     /// The number of completed ring changes.
     package var ringEpoch: UInt64 { self.ringChange.state.version }
-    /// The disk format, cached from this node's member record.
-    package internal(set) var diskFormat: FormatVersion
+    /// Whether this node may store and send what the previous release cannot read. Cached from its member record.
+    package internal(set) var hasAdoptedCurrent: Bool
     /// Event counts since startup, for status and metrics.
     package internal(set) var counters = NodeCounters()
     /// Answers a read from memory as the disk would answer it now, or returns nil. It must not block or call the node.
@@ -143,7 +143,7 @@ package struct Node: ~Copyable {
         self.options = options
         self.now = now
         self.me = me.node
-        self.diskFormat = me.diskFormat
+        self.hasAdoptedCurrent = me.hasAdoptedCurrent
         self.membership = Membership(
             me: me, seeds: seeds, known: known, options: options.membershipWithSeedRule, now: now.instant)
         self.ring = ring
@@ -307,7 +307,6 @@ package struct Node: ~Copyable {
             self.cuts.closeAllViews(&self)
             self.writeLog()
             self.answerEarly()
-            self.continueAccess()
             self.continueAuthor()
             self.withMembership { membership, _, out in membership.stop(into: &out) }
         }
@@ -373,9 +372,8 @@ package struct Node: ~Copyable {
         self.gossipBuckets(random: &random)
         self.continueStrictness()
         self.gossipAccess(random: &random)
-        self.continueAccess()
         self.continueRing(random: &random)
-        self.adoptAutomaticFormats()
+        self.adoptCurrentFormatIfAllowed()
         self.continueTransactions(random: &random)
         self.collectExpired()
         self.noticeExpired()

@@ -94,7 +94,7 @@ package enum NodeEffect: Sendable {
     /// Store in the data directory which node this one replaces (nil for none), before performing any later effect.
     case notePlace(of: NodeID?)
     /// Record in the data directory that opening it requires this format version, before performing any later effect.
-    case keepFormat(FormatVersion)
+    case keepFormat(isCurrent: Bool)
     /// Sync the cluster ID to the data directory and close the connections of all nodes except `peers`, before
     /// performing any later effect.
     indirect case keepClusterID(ClusterID?, peers: [NodeID])

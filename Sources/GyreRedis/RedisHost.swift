@@ -21,8 +21,8 @@ package protocol RedisHost: Store {
     var isNormalMember: Bool { get }
     /// The number of nodes needed to read a key of database 0.
     var nodesNeeded: Int { get }
-    /// Whether there is a link to `node`, and that node supports `format`.
-    func hasLink(to node: NodeID, format: FormatVersion) -> Bool
+    /// Whether there is a link to `node`.
+    func hasLink(to node: NodeID) -> Bool
     /// Whether `node` is a member of the cluster. False for a node that was removed.
     func isMember(_ node: NodeID) -> Bool
     /// The members of the ring.
@@ -45,17 +45,14 @@ package protocol RedisHost: Store {
     /// Calls `body` after `span`. The returned closure cancels the call.
     @discardableResult
     func schedule(after span: TimeSpan, _ body: @escaping () -> Void) -> () -> Void
-    /// Sends a message to `node`, or to all peers if it is nil. Peers that do not support `format` are skipped. The
-    /// message may be lost.
-    func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?, format: FormatVersion)
+    /// Sends a message to `node`, or to all peers if it is nil. The message may be lost.
+    func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?)
     /// Sends a pub/sub message to one node of each other region. The message may be lost.
     func sendToRegions(_ message: ByteBuffer, on channel: ByteBuffer)
     /// Makes the node report all changes and expiries for the duration of `span`.
     func reportChanges(for span: TimeSpan)
     /// Turns on or off the reports of expiries and of every change that the node's disk stores.
     func reportStoredChanges(_ isOn: Bool)
-    /// Whether every member supports `format`, including members that are down.
-    func allMembersRead(_ format: FormatVersion) -> Bool
 
     /// The SHA-1 of a script, in hexadecimal.
     func hash(ofScript body: ByteBuffer) -> String

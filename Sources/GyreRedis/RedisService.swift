@@ -23,22 +23,14 @@ package final class RedisService {
         /// Nodes with tracking clients subscribe to the changes of the others.
         case tracking = "\0tracking"
 
-        /// The format version that a peer must support to receive messages on this channel.
-        var format: FormatVersion {
-            switch self {
-            case .filled, .scripts, .notifications: .messages
-            case .subscribers: .subscriptionCounts
-            case .offers: .streams
-            case .waiters: .directMessages
-            case .tracking: .tracking
-            }
-        }
-
         init?(_ channel: ByteBuffer) {
             guard channel.readableBytesView.first == 0, channel.readableBytes <= 16 else { return nil }
             self.init(rawValue: String(buffer: channel))
         }
     }
+
+    /// Up to this many members, each `Offer` and each report about blocked clients goes to every node.
+    private static let smallClusterMax = 9
 
     /// The maximum total size of the keys in a `KEYS` reply, or of the values in an `MGET` reply.
     static let replyBytesMax = 32 << 20
@@ -66,7 +58,8 @@ package final class RedisService {
     private(set) lazy var subscriptionExchange = SubscriptionExchange(self)
     private(set) lazy var waiterRegistry = WaiterRegistry(self)
     private(set) lazy var fillReports = FillReports(self)
-    private(set) var links = PeerLinks()
+    /// The peers to which this node has a link, sorted.
+    private(set) var linkedPeers: [NodeID] = []
     private(set) lazy var notifications = Notifications(self)
     private(set) lazy var sentinel = Sentinel(self)
     private(set) lazy var clusterMode = ClusterMode(self)
@@ -122,7 +115,7 @@ package final class RedisService {
     package var allNodesSync: Bool { self.sentinel.unsyncedCount == 0 }
 
     /// Whether the cluster is too large for frequent messages to every node.
-    var isLargeCluster: Bool { self.host.memberCount > PeerLinks.smallClusterMax }
+    var isLargeCluster: Bool { self.host.memberCount > Self.smallClusterMax }
 
     // MARK: - Inputs
 
@@ -193,7 +186,7 @@ package final class RedisService {
 
     /// Handles a new link to another node, which may have just started.
     package func onPeerUp(_ node: NodeID) {
-        self.links.add(node, isCurrent: self.host.hasLink(to: node, format: .directMessages))
+        if !self.linkedPeers.contains(node) { self.linkedPeers = (self.linkedPeers + [node]).sorted() }
         self.notifications.onPeerUp(node)
         self.subscriptionExchange.onPeerUp(node)
         self.blocked.onPeerUp(node)
@@ -203,7 +196,7 @@ package final class RedisService {
 
     /// Handles a closed link to another node.
     package func onPeerDown(_ node: NodeID) {
-        self.links.remove(node)
+        self.linkedPeers.removeAll { $0 == node }
         self.subscriptionExchange.onPeerDown(node)
         self.changeReporter.endStream(to: node)
         self.tracking.onPeerDown(node)
@@ -218,13 +211,10 @@ package final class RedisService {
         case .notifications: self.notifications.onWanted()
         case .subscribers: self.subscriptionExchange.receive(message)
         case .waiters:
-            // An older node forwards whatever a client publishes on this channel.
-            guard !self.links.older.contains(node), let message = WaiterMessage(decoding: message) else { return }
-            self.receive(message, from: node)
+            if let message = WaiterMessage(decoding: message) { self.receive(message, from: node) }
         case .tracking: self.receiveTracking(message, from: node)
         case .offers: self.sentinel.receive(message, from: node)
-        // Older nodes let clients publish on Sentinel channels, so drop those messages.
-        case nil: if !SentinelChannels.contains(channel) { self.subscriptions.deliver(message, on: channel) }
+        case nil: self.subscriptions.deliver(message, on: channel)
         }
     }
 
@@ -287,19 +277,16 @@ package final class RedisService {
 
     /// Publishes a message to the subscribers on all members of this cluster.
     package func publishInRegion(_ message: ByteBuffer, on channel: ByteBuffer) {
-        // Drop these, because an older node in another region may have let a client publish on a Sentinel channel.
-        guard !SentinelChannels.contains(channel) else { return }
-        let format: FormatVersion = Channel.isShard(channel) ? .streams : .messages
         if NodeChannel(channel) == nil {
             for node in self.subscriptionExchange.recipients(of: channel) {
-                self.host.send(message, on: channel, to: node, format: format)
+                self.host.send(message, on: channel, to: node)
             }
         }
         self.subscriptions.deliver(message, on: channel)
     }
 
     func send(_ message: ByteBuffer, on channel: NodeChannel, to node: NodeID? = nil) {
-        self.host.send(message, on: ByteBuffer(string: channel.rawValue), to: node, format: channel.format)
+        self.host.send(message, on: ByteBuffer(string: channel.rawValue), to: node)
     }
 
     /// Sends a message to a peer or to this node. It is never delivered before the call returns.

@@ -36,8 +36,6 @@ extension MemberAnswer {
         guard case .failure(let error) = self.result else { return nil }
         return switch error.code {
         case .unavailable, .timeout, .noNodeReachable, .connectionLost: "it does not respond (see 'gyre status')"
-        case .badRequest where self.member.format < .inquiries:
-            "it runs \(self.member.softwareVersion), and this command requires 0.7.0 or later"
         default: error.message
         }
     }

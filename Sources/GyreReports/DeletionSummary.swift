@@ -25,7 +25,6 @@ struct DeletionSummary {
         if members.contains(where: { $0.report != nil && !$0.isUp }) {
             reasons.append("all nodes can reach each other")
         }
-        reasons += members.filter { $0.isUp && $0.record.format < .tombstoneGC }.map { "\($0.record.name) is upgraded" }
         if isRingChanging { reasons.append("the ring change is complete") }
         if members.contains(where: { $0.backlog.count > 0 }) { reasons.append("all hints are delivered") }
         self.reasons =

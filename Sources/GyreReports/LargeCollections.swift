@@ -8,8 +8,7 @@ extension GyreClient {
     /// Returns the subset of `buckets` that allows large collections. A bucket whose properties cannot be read is
     /// omitted, so that the ordinary size limit for collections applies to it.
     package func allowingLargeCollections(_ buckets: [String], timeout: Duration) async -> Set<String> {
-        guard let status = try? await self.gatherStatus(),
-            status.members.allSatisfy({ $0.state == .removed || $0.format >= .largeValues })
+        guard let status = try? await self.gatherStatus()
         else { return [] }
         if !status.members(with: RegionsQuestion.counter).isEmpty {
             guard let answers = try? await self.inquire(RegionsQuestion(), timeout: timeout),

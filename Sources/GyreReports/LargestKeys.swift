@@ -33,7 +33,7 @@ package struct LargestKeys: Sendable {
             if !answer.isComplete {
                 warnings.append("\(one.member.name) has not finished scanning and may have larger keys")
             }
-            if answer.hasSegments == true { hasSegments = true }
+            if answer.hasSegments { hasSegments = true }
             for key in answer.keys {
                 var known = found[[key.bucket, key.key]] ?? key
                 (known.bytes, known.isNearLimit) = (max(known.bytes, key.bytes), known.isNearLimit || key.isNearLimit)

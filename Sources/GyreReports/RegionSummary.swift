@@ -39,11 +39,11 @@ package struct RegionSummary: Sendable {
             both.fullInSeconds = [first.fullInSeconds, second.fullInSeconds].compactMap(\.self).min()
             // Each lag is an upper bound, so use the lower one. It comes from the node with the more recent reports.
             both.incomingLagMilliseconds = [first, second].compactMap(\.incomingLagMilliseconds).min()
-            both.isFilling = first.isFilling == true || second.isFilling == true
+            both.isFilling = first.isFilling || second.isFilling
             return both
         }.values.sorted { $0.region < $1.region }
         self.removal = answers.compactMap(\.removal).max()
-        self.isRemovalAccepted = answers.allSatisfy { $0.hasLinksOff ?? false }
+        self.isRemovalAccepted = answers.allSatisfy(\.hasLinksOff)
         guard let localRegion = self.region else { return }
         let homes = self.removal == nil ? [localRegion] + self.links.map(\.region) : []
         let remedy = self.removal == nil ? "home=\(localRegion)" : "home=none"
@@ -109,7 +109,7 @@ package struct RegionSummary: Sendable {
         } else if link.lagMilliseconds >= Self.lagTolerated {
             problems.append("region \(link.region) is behind: \(waiting)" + (link.note.isEmpty ? "" : ", \(link.note)"))
         }
-        if link.isFilling == true {
+        if link.isFilling {
             problems.append(
                 "the first fill from region \(link.region) has not finished, so keys may be missing in this region. "
                     + "It requires all nodes of \(link.region) to be up; to wait for it, run 'gyre region wait'")
@@ -162,7 +162,7 @@ extension LinkFigures {
             ("uncompared_partitions", .unsigned(self.uncompared)), ("paced_keys", .unsigned(self.pacedKeys)),
             ("clock_ahead_ms", .integer(self.clockAheadMilliseconds)),
             ("fault", self.fault.isEmpty ? .null : .text(self.fault)),
-            ("incoming_lag_s", incomingLag), ("filling", .bool(self.isFilling == true)),
+            ("incoming_lag_s", incomingLag), ("filling", .bool(self.isFilling)),
         ])
     }
 }

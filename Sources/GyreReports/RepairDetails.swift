@@ -18,7 +18,7 @@ package struct RepairDetails: Sendable {
 extension GyreClient {
     /// Asks the nodes about a repair. `options` is given if the caller has started the repair.
     ///
-    /// Failures are ignored, because the counts are valid without the details. An older node does not report them, and a
+    /// Failures are ignored, because the counts are valid without the details. A
     /// user without the `list` permission may not ask for them.
     package func details(of progress: RepairProgress, startedWith options: RepairOptions? = nil) async -> RepairDetails
     {

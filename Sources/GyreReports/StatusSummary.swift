@@ -231,7 +231,6 @@ package struct StatusSummary: Sendable {
             ("format", FormatSummary(self.rows)?.json ?? .null), ("deleted", self.deletion.json),
             ("stale_settings", self.staleSettings.map { .text($0) } ?? .null),
             ("open", self.openness.map { .text($0) } ?? .null),
-            ("transactions", self.transactions.map(JSONText.text) ?? JSONText.null),
             ("strict", .object(self.strictness.fields)), ("notes", .list(self.notes.map(JSONText.text))),
             ("backups", self.backups.json),
         ]

@@ -32,19 +32,4 @@ extension StatusSummary {
                 + "replace \(name) --with NEW', and the remaining nodes will resolve the transaction"
         }
     }
-
-    /// Explains why transactions are not atomic yet, or nil if they are. Every upgrade passes through this state, so it
-    /// does not count as a problem for monitoring.
-    package var transactions: String? {
-        let counters = self.rows.compactMap(\.report).flatMap(\.counters)
-        guard counters.contains(where: { $0.name == StatusReport.transactionsOff && $0.value > 0 }) else { return nil }
-        let members = self.rows.filter { $0.state != "removed" }
-        let old = members.filter { $0.record.format < FormatVersion.transactions }
-        let down = members.filter { $0.report == nil && $0.record.diskFormat < FormatVersion.transactions }
-        var steps: [String] = []
-        if !old.isEmpty { steps.append("upgrade " + old.map(\.record.name).joined(separator: ", ")) }
-        if !down.isEmpty { steps.append("start " + down.map(\.record.name).joined(separator: ", ")) }
-        let advice = steps.isEmpty ? "the nodes are about to enable atomic commits" : steps.joined(separator: " and ")
-        return "multi-key transactions are not atomic yet: \(advice)"
-    }
 }

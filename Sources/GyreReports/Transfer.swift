@@ -13,15 +13,7 @@ package struct Transfer: Sendable {
         func figure(_ name: String) -> UInt64 { report.counter(name) ?? 0 }
         let missing = figure("transfer_partitions_missing")
         self.partitionsLeft = missing + figure("transfer_partitions_foreign")
-        if let rate = report.counter(StatusReport.transferRate) {
-            self.bytesPerSecond = rate
-            self.estimateSeconds = report.counter(StatusReport.transferSecondsLeft)
-            return
-        }
-        // Older versions report only their totals since the change began.
-        let elapsed = figure("transfer_milliseconds")
-        self.bytesPerSecond = elapsed == 0 || missing == 0 ? 0 : figure("transfer_bytes") * 1_000 / elapsed
-        let done = figure("transfer_partitions_gained") - min(missing, figure("transfer_partitions_gained"))
-        self.estimateSeconds = missing == 0 || done == 0 ? nil : elapsed * missing / done / 1_000
+        self.bytesPerSecond = figure(StatusReport.transferRate)
+        self.estimateSeconds = report.counter(StatusReport.transferSecondsLeft)
     }
 }

@@ -92,8 +92,8 @@ package struct UsageSummary: Sendable {
         var doubts: [String] = []
         if missing > 0 {
             doubts.append(
-                "the figures omit \(missing) of \(partitionCount) partitions, whose owners are down, still "
-                    + "counting, or older than 0.7.0"
+                "the figures omit \(missing) of \(partitionCount) partitions, whose owners are down or still "
+                    + "counting"
             )
         }
         if differing > 0 {

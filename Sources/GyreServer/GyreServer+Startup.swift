@@ -36,7 +36,7 @@ extension GyreServer {
         settings.repairsItself = options.repairsItself
         let directory = try DataDirectory(
             path: options.dataDirectory, cluster: options.cluster, name: options.name, options: settings,
-            newest: options.format, recoverIdentity: { NodeIdentity(owner: $0, of: $1, options) })
+            recoverIdentity: { NodeIdentity(owner: $0, of: $1, options) })
         for event in directory.repairs { Self.log(event, to: log) }
         switch directory.origin {
         case .kept, .created: break
@@ -83,6 +83,7 @@ extension GyreServer {
     static func openAsked(
         _ options: inout ServerOptions, tablesOpenMax: Int, _ tls: ServerTLS?, _ loop: any EventLoop, _ log: Logger
     ) async throws(ServerError) -> (DataDirectory, PresenceState) {
+        try await Migration.checkBeforeOpening(options, tls, on: loop)
         while true {
             let decisions = StoreDecisions(options: options, tls: tls, loop: loop, log: log)
             let directory: DataDirectory
@@ -98,6 +99,7 @@ extension GyreServer {
             try RingNumbers.check(options, against: directory)
             if let presence = try await Self.checkIdentity(options, directory, tls, loop, log), !directory.isBehind {
                 try Self.note(RingNumbers(options, directory), in: directory)
+                try Migration.finish(directory, options, log)
                 return (directory, presence)
             }
             let known = directory.engine.recovered.members.flatMap(MembersDocument.decoded) ?? []
@@ -139,7 +141,11 @@ extension GyreServer {
                 ? RingNumbers(options, directory) : nil)
         let now = ShellClock().now.wall
         switch directory.origin {
-        case .created, .storeWasLost: return PresenceState(check, isConfirmed: true)
+        case .created: return PresenceState(check, isConfirmed: true)
+        case .storeWasLost:
+            let question = StatusQuestion(cluster: options.cluster, clusterID: check.clusterID, tls: tls)
+            try Migration.refuseOlderCluster(await question.ask(options.otherSeeds, on: loop))
+            return PresenceState(check, isConfirmed: true)
         case .kept, .recovered, .identityWasLost: break
         }
         let known = recovered.members.flatMap(MembersDocument.decoded) ?? []
@@ -171,7 +177,7 @@ extension GyreServer {
             weight: options.weight, softwareVersion: gyreVersion,
             labels: Self.labels(of: directory, options)
         ).validated()
-        me.note(format: options.format, disk: directory.identity.format)
+        me.noteFormats(of: directory)
         let recovered = directory.engine.recovered
         let known = recovered.members.flatMap(MembersDocument.decoded)
         if recovered.members != nil, known == nil {
@@ -184,7 +190,7 @@ extension GyreServer {
             clusterID: directory.identity.clusterID, authorSeed: UInt64.random(in: .min ... .max), now: clock.now)
         let identity = ShellIdentity(
             node: directory.identity.node, address: me.address, cluster: options.cluster,
-            partitionCount: UInt32(options.partitionCount), format: options.format)
+            partitionCount: UInt32(options.partitionCount))
         let engine = directory.engine
         let shell = NodeShell(
             node: node, identity: identity, limits: limits, clock: clock,
@@ -206,15 +212,9 @@ extension GyreServer {
         NotificationsNote.attach(to: shell.redis, in: directory, log)
         shell.notes = DirectoryNotes(
             storeIsBehind: { try directory.noteStoreIsBehind() },
-            gapsClosed: { try directory.note { $0.hasGaps = false } },
-            place: { old in try directory.note { $0.replaces = old } },
-            format: { format in
-                try directory.note { $0.format = format }
-                if format >= .valueFiles { engine.keepValueFiles() }
-            }, clusterID: { id in try directory.note { $0.clusterID = id } },
-            numbers: { numbers in try directory.note { $0.numbers = numbers } },
+            identity: { try directory.note($0) },
             replicas: Int(RingNumbers(options, directory).replicas),
-            upgrades: FormatUpgrades(isNewDirectory: directory.origin != .kept || !directory.hasPlacement))
+            isNewDirectory: directory.origin != .kept || !directory.hasPlacement)
         return shell
     }
 

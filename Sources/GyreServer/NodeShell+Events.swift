@@ -34,7 +34,7 @@ extension NodeShell {
             self.log.notice("repaired a corrupt record", metadata: ["token": "\(token)"])
         case .refilled:
             self.log.notice("finished rebuilding the data from the other nodes")
-        case .gapsClosed: self.onGapsClosed()
+        case .gapsClosed: self.log.notice("finished repairing the store")
         case .dotClash(let token):
             self.log.error(
                 "two different values of a key have the same write ID (dot)", metadata: ["token": "\(token)"])

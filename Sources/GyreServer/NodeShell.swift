@@ -234,9 +234,6 @@ final class NodeShell {
 
     var name: String { self.node.membership.me.name }
 
-    /// The format that peers must support, because it is already in use on disk.
-    var diskFormat: FormatVersion { self.node.diskFormat }
-
     /// The cluster time, which decides when keys expire.
     var clusterTime: WallTime { self.node.clusterTime(at: self.now) }
     var removalTime: WallTime { self.node.removalTime(at: self.now) }
@@ -320,7 +317,6 @@ final class NodeShell {
             self.isServing = true
             // If the node has no cluster to join, this first tick makes it a normal member.
             self.deliver(.tick)
-            self.board.givesRiakContexts.store(self.node.allMembersRead(.riakContexts), ordering: .relaxed)
         }
         // Delay readiness only for a sole founder, which forms its cluster shortly. Others might wait indefinitely.
         guard !self.node.isFormingAlone else { return }
@@ -349,7 +345,6 @@ final class NodeShell {
 
     private func onSecond() {
         self.readClock()
-        self.board.givesRiakContexts.store(self.node.allMembersRead(.riakContexts), ordering: .relaxed)
         self.coming.age()
         self.continueDials()
         self.checkCertificates()
@@ -414,7 +409,7 @@ final class NodeShell {
             self.store(.keep(StorageTag(rawValue: .max), document: .members, document))
         case .dial(let address): self.dial(address)
         case .notePlace(let old): self.notePlace(of: old)
-        case .keepFormat(let format): self.keepFormat(format)
+        case .keepFormat(let isCurrent): self.keepFormat(isCurrent: isCurrent)
         case .keepClusterID(let id, let peers): self.keepClusterID(id, peers: peers)
         case .link(let effect): self.carryOut(link: effect)
         case .visit: break

@@ -131,8 +131,6 @@ package struct ServerOptions: Sendable {
     package var replaceAfter: TimeSpan? = .seconds(600)
     /// Whether the node waits for an operator before it takes partitions in an existing cluster.
     package var isHeld = false
-    /// The latest format that this program supports.
-    package var format = FormatVersion.newest
     /// The maximum number of concurrent requests. Further requests are refused.
     package var inFlightMax = 16_384
     /// Largest value a client may put, in bytes.

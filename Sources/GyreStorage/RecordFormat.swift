@@ -142,8 +142,7 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     case usage = 0x1A
     /// The linked regions, and each region's position in the change log.
     case regions = 0x1B
-    /// The owners that have missed writes for which no hint exists. Programs before `FormatVersion.safeguards` ignore
-    /// this record.
+    /// The owners that have missed writes for which no hint exists.
     case missedWrites = 0x1C
     /// The highest ballot number that the node has reserved.
     case ballots = 0x1D

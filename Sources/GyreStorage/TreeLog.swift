@@ -39,8 +39,8 @@ package struct TreeLog: Sendable {
 
     /// The location of the checkpoint and of its entries.
     ///
-    /// It is stored as the only tree of a checkpoint in the layout before `FormatVersion.gaps`. An older program cannot
-    /// read that tree, and deletes `NodeRecord.checkpoint` with its first change, which invalidates the log.
+    /// It is stored as the only tree of a checkpoint. Early releases stored the trees themselves in this place. Such
+    /// a checkpoint is discarded, and scans build the trees again.
     private struct Header {
         static let version: UInt8 = 2
 
@@ -80,8 +80,7 @@ package struct TreeLog: Sendable {
 
     // MARK: - Recovery
 
-    /// Resumes the stored log. Returns nil if there is none, or if an entry is missing. `trees` may then still receive
-    /// the checkpoints of an older program.
+    /// Resumes the stored log. Returns nil if there is none, or if an entry is missing.
     ///
     /// `value` looks up a key. `records` returns the records from `start` on whose keys begin with `prefix`.
     package init?(
@@ -89,12 +88,9 @@ package struct TreeLog: Sendable {
         records: (_ prefix: ByteBuffer, _ start: ByteBuffer) -> Records
     ) {
         guard let marker = value(NodeRecord.checkpoint.key), let body = try? NodeRecord.checkpoint.body(marker),
-            let count = body.getInteger(at: body.readerIndex, as: UInt32.self), count <= Self.treesMax
+            body.peekInteger(as: UInt32.self) == 1,
+            let (epoch, header) = value(StorageKey.checkpoint(0)).flatMap(Self.decoded)
         else { return nil }
-        guard count == 1, let (epoch, header) = value(StorageKey.checkpoint(0)).flatMap(Self.decoded) else {
-            trees.checkpoints = (0..<count).compactMap { value(StorageKey.checkpoint($0)) }
-            return nil
-        }
         self.epoch = epoch
         self.header = header
         self.end = header.position

@@ -52,7 +52,7 @@ import Testing
     /// The rounds that have come as far as their markers.
     private func rounds(_ cluster: TestCluster) -> Int {
         cluster.sent.count { sent in
-            if case .tombstones(.finishFor) = sent.message { sent.to == cluster.ids[1] } else { false }
+            if case .tombstones(.finish) = sent.message { sent.to == cluster.ids[1] } else { false }
         }
     }
 

@@ -44,7 +44,7 @@ struct TransactionFormatTests {
         ]
         let marks = [TombstoneMark(token: Token(rawValue: 1), digest: 2)]
         return all.map { (.transaction(Self.id, $0), Self.idBytes + $1) }
-            + [(.tombstones(.finishFor(round: 7, marks: marks)), "08 \(seven) 01 \(Self.idBytes)")]
+            + [(.tombstones(.finish(round: 7, marks: marks)), "08 \(seven) 01 \(Self.idBytes)")]
     }
 
     @Test func messagesHaveTheirBytesAndReachNoOlderPeer() throws {

@@ -84,7 +84,7 @@ spec:
             matchLabels: { app: gyre }
       containers:
         - name: gyre
-          image: gyre:0.26.0
+          image: gyre:0.27.0
           command: [/usr/bin/gyre, serve]
           env:
             - name: GYRE_NAME

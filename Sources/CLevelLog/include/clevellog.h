@@ -46,9 +46,6 @@ int64_t gyre_table_rest(int64_t took, bool is_behind, int64_t writing);
 /// Whether more tables wait to be merged than is good for reads and writes. Any thread.
 void gyre_log_env_set_behind(leveldb_env_t *env, bool is_behind);
 
-/// Whether a full memory table is still being written out, for which the next full one would wait. Any thread.
-bool gyre_log_env_is_flushing(leveldb_env_t *env);
-
 /// Bytes of the tables that the merge under way has written so far. It frees at least about as much when it ends. Any thread.
 uint64_t gyre_log_env_merged_bytes(leveldb_env_t *env);
 

@@ -1,4 +1,4 @@
-package import GyreBase
+import GyreBase
 package import NIOCore
 
 /// A string, as of the last journal entry that was read (docs/internals/collections.md#large-strings).
@@ -17,9 +17,6 @@ package struct StringJournal: Sendable {
     package private(set) var mark: JournalMark
     /// The length of the string when the journal began.
     private let firstBytes: Int
-
-    /// The maximum length of a string that may be written in the storage format `format`.
-    package static func bytesMax(in format: FormatVersion) -> Int { format >= .largeValues ? Self.bytesMax : 8 << 20 }
 
     /// Reads a whole journal. Returns nil for a tail, for a malformed journal and for any other version.
     package init?(_ version: Version) {

@@ -28,9 +28,8 @@ extension HTTPField.Name {
 
 extension HTTPField {
     /// Creates the header that carries the causal context of a key.
-    init(vectorClock context: VersionVector, of name: ObjectName, isForRiak: Bool) {
-        let token = ContextToken(context, of: name)
-        self.init(name: .vectorClock, value: isForRiak ? token.base64 : token.text)
+    init(vectorClock context: VersionVector, of name: ObjectName) {
+        self.init(name: .vectorClock, value: ContextToken(context, of: name).base64)
     }
 }
 
@@ -44,13 +43,12 @@ struct ObjectAnswer {
     private let isWhole: Bool
     private let wantsParts: Bool
     private let wantsDocument: Bool
-    private let contextIsForRiak: Bool
     private let now: WallTime
 
     /// Prepares the response to `request` at time `now`. It contains the sibling with the tag `vtag`, or all siblings
-    /// if that is nil. `contextIsForRiak` is the node's setting for the encoding of causal contexts.
+    /// if that is nil.
     init(
-        _ request: ObjectRequest, _ siblings: Siblings, vtag: String? = nil, contextIsForRiak: Bool,
+        _ request: ObjectRequest, _ siblings: Siblings, vtag: String? = nil,
         at now: WallTime
     ) {
         self.name = request.name
@@ -59,7 +57,6 @@ struct ObjectAnswer {
         self.isWhole = vtag == nil
         self.wantsParts = MediaChoice.prefers("multipart/mixed", to: "text/plain", request.accept)
         self.wantsDocument = vtag == nil && Self.prefersDocument(to: siblings.versions, request.accept)
-        self.contextIsForRiak = contextIsForRiak
         self.now = now
     }
 
@@ -130,7 +127,7 @@ struct ObjectAnswer {
     }
 
     private var context: HTTPField {
-        HTTPField(vectorClock: self.siblings.context, of: self.name, isForRiak: self.contextIsForRiak)
+        HTTPField(vectorClock: self.siblings.context, of: self.name)
     }
 
     private func document(_ status: HTTPResponse.Status) -> Answer {

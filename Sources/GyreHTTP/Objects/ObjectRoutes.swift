@@ -134,11 +134,11 @@ struct ObjectRoutes: Sendable {
 
     private func answer(_ request: ObjectRequest, _ siblings: Siblings, vtag: String? = nil) -> ObjectAnswer {
         ObjectAnswer(
-            request, siblings, vtag: vtag, contextIsForRiak: self.local.givesRiakContexts, at: self.local.clusterTime)
+            request, siblings, vtag: vtag, at: self.local.clusterTime)
     }
 
     func field(_ context: VersionVector, of request: ObjectRequest) -> HTTPField {
-        HTTPField(vectorClock: context, of: request.name, isForRiak: self.local.givesRiakContexts)
+        HTTPField(vectorClock: context, of: request.name)
     }
 
     // MARK: - The node

@@ -115,7 +115,7 @@ async function pollStatus() {
     }
     list.hidden = wrong === 0;
     const backups = (status.backups ?? []).filter((one) => one.max_age_s !== null).map((one) => one.summary);
-    $("open").textContent = [status.transactions, status.strict?.summary, ...(status.notes ?? []), status.open, ...backups]
+    $("open").textContent = [status.strict?.summary, ...(status.notes ?? []), status.open, ...backups]
       .filter(Boolean).join("; ");
     showNodes();
     showHints();

@@ -14,7 +14,7 @@ package enum DataDirectoryError: Error, Equatable, CustomStringConvertible {
     /// The directory belongs to another cluster.
     case cluster(path: String, found: String, expected: String)
     /// A later version of Gyre wrote the directory.
-    case newerFormat(path: String, found: UInt64, newestKnown: FormatVersion)
+    case newerFormat(path: String, found: UInt64)
     /// `identity.json` is malformed.
     case identity(path: String, reason: String)
     /// The store is too damaged to open. It must be rebuilt, or an operator must accept the loss. `identity` is nil if
@@ -36,9 +36,9 @@ package enum DataDirectoryError: Error, Equatable, CustomStringConvertible {
         case .cluster(let path, let found, let expected):
             "the data directory \(path) belongs to cluster \"\(found)\", not \"\(expected)\"; start with --cluster "
                 + "\(found), or choose another directory with --data"
-        case .newerFormat(let path, let found, let newestKnown):
+        case .newerFormat(let path, let found):
             "the data directory uses format \(found) (recorded in \(path)), "
-                + "but this version supports formats only up to \(newestKnown); run a newer version of Gyre"
+                + "which this version cannot read; run a newer version of Gyre"
         case .identity(let path, let reason):
             "cannot read \(path): \(reason). Restore the file from a backup, or delete it. Without the file, "
                 + "the node keeps its data and recovers its identity from the store."
@@ -76,21 +76,19 @@ package final class DataDirectory: Sendable {
     package let repairs: [StoreRepairEvent]
     package let engine: LevelDBEngine
     private let lock: DirectoryLock
-    private let newest: FormatVersion
 
     /// Opens the directory, or creates it on first use.
     ///
     /// `name` replaces the recorded name. Throws if `cluster` differs from the recorded cluster, or if the directory
-    /// has a format later than `newest`.
+    /// was written by a later version.
     ///
     /// If only `identity.json` is missing, `recoverIdentity` receives the store's owner and records. It returns the
     /// identity to continue with, or nil if a new identity must take over the store.
     package init(
-        path: String, cluster: String, name: String, options: LevelDBOptions, newest: FormatVersion = .newest,
+        path: String, cluster: String, name: String, options: LevelDBOptions,
         recoverIdentity: (NodeID, RecoveredState) -> NodeIdentity? = { _, _ in nil }
     ) throws(DataDirectoryError) {
         self.path = path
-        self.newest = newest
         if Files.exists(path), !Files.isDirectory(path) { throw .notDirectory(path: path) }
         do throws(FileError) { try Files.makeDirectory(path) } catch {
             throw error.code == ENOTDIR
@@ -99,7 +97,7 @@ package final class DataDirectory: Sendable {
         self.lock = try DirectoryLock(path)
         let store = path + "/store"
         let file = path + "/identity.json"
-        let noted = try Self.notedIdentity(file, newest)
+        let noted = try Self.notedIdentity(file)
         if let noted, noted.cluster != cluster {
             throw .cluster(path: path, found: noted.cluster, expected: cluster)
         }
@@ -109,7 +107,6 @@ package final class DataDirectory: Sendable {
         if let room = Files.room(path) { options.fit(to: DiskRoom(freeBytes: room.free, sizeBytes: room.size)) }
         let hasStore = Files.exists(store + "/CURRENT") || Files.containsTables(store)
         var (origin, identity) = Self.chooseIdentity(noted, store: hasStore ? store : nil, cluster, name)
-        if identity.format >= .valueFiles { options.keepsValueFiles = true }
         // Power may fail between writing the identity and writing the store, and the next start must not find a store
         // with a different owner. A lost store is therefore recreated after the identity is written, whereas a store
         // without an identity is adopted before the identity is written.
@@ -119,18 +116,13 @@ package final class DataDirectory: Sendable {
             in: path, identity: identity, noted: noted, isNew: !hasStore, options: options)
         if origin == .identityWasLost, let recovered = try Self.settleOwner(of: self.engine, identity, recoverIdentity)
         {
-            guard recovered.format <= newest else {
-                throw .newerFormat(path: store, found: UInt64(recovered.format.rawValue), newestKnown: newest)
-            }
-            if recovered.format >= .valueFiles { self.engine.keepValueFiles() }
+            if recovered.isOfLaterVersion { throw .newerFormat(path: store, found: UInt64(recovered.format.rawValue)) }
             origin = .recovered
             identity = recovered
         }
         self.origin = origin
         self.identity = identity
-        var current = identity
-        current.hasGaps = self.engine.recovered.gaps.hasGaps
-        if try Self.notedIdentity(file, newest) != current { try Self.write(current, to: file) }
+        if try Self.notedIdentity(file) != identity { try Self.write(identity, to: file) }
         Self.keepSpare(options.spareFile)
         do throws(FileError) { try Directories.sync(path) } catch {
             throw .inaccessible(path: path, reason: error.description)
@@ -162,11 +154,10 @@ package final class DataDirectory: Sendable {
         of engine: LevelDBEngine, _ drawn: NodeIdentity, _ recoverIdentity: (NodeID, RecoveredState) -> NodeIdentity?
     ) throws(DataDirectoryError) -> NodeIdentity? {
         do throws(StoreOpenError) {
-            guard var recovered = recoverIdentity(try engine.readOwner(), engine.recovered) else {
+            guard let recovered = recoverIdentity(try engine.readOwner(), engine.recovered) else {
                 try engine.transfer(to: drawn.node)
                 return nil
             }
-            recovered.format = max(recovered.format, drawn.format)
             return recovered
         } catch { throw .store(error) }
     }
@@ -189,9 +180,10 @@ package final class DataDirectory: Sendable {
             do throws(StoreRepairError) {
                 if !isNew {
                     try repair.run { () throws(FileError) in
-                        guard var marked = noted else { return }
-                        marked.hasGaps = true
-                        try AtomicFile.write(Array(marked.json.utf8), to: path + "/identity.json", mode: 0o644)
+                        // Early releases would take the records that a salvage has lost for absent ones.
+                        guard var marked = noted, marked.needsMigration else { return }
+                        marked.migrate()
+                        try AtomicFile.write(marked.json, to: path + "/identity.json", mode: 0o644)
                     }
                 }
             } catch {
@@ -258,7 +250,7 @@ package final class DataDirectory: Sendable {
     /// Updates `identity.json` for the next start.
     package func note(_ change: (inout NodeIdentity) -> Void) throws(DataDirectoryError) {
         let file = self.path + "/identity.json"
-        var identity = try Self.notedIdentity(file, self.newest) ?? self.identity
+        var identity = try Self.notedIdentity(file) ?? self.identity
         change(&identity)
         try Self.write(identity, to: file)
     }
@@ -291,26 +283,30 @@ package final class DataDirectory: Sendable {
         return NodeIdentity(node: node, cluster: cluster, name: name, replaces: replaces)
     }
 
-    private static func notedIdentity(
-        _ file: String, _ newest: FormatVersion
-    ) throws(DataDirectoryError) -> NodeIdentity? {
+    /// The identity in the directory `path`, without opening it. Nil if there is none or it is unreadable, which opening
+    /// the directory reports.
+    package static func storedIdentity(in path: String) -> NodeIdentity? {
+        try? Self.notedIdentity(path + "/identity.json")
+    }
+
+    private static func notedIdentity(_ file: String) throws(DataDirectoryError) -> NodeIdentity? {
         let bytes: [UInt8]?
         do throws(FileError) { bytes = try Files.read(file, bytesMax: NodeIdentity.fileBytesMax) } catch {
             throw .inaccessible(path: file, reason: error.description)
         }
         guard let bytes else { return nil }
-        do throws(NodeIdentity.ParseError) { return try NodeIdentity(json: bytes, newest: newest) } catch {
+        do throws(NodeIdentity.ParseError) { return try NodeIdentity(json: bytes) } catch {
             switch error {
             case .malformed(let reason): throw .identity(path: file, reason: reason)
             case .newerFormat(let found):
-                throw .newerFormat(path: file, found: found, newestKnown: newest)
+                throw .newerFormat(path: file, found: found)
             }
         }
     }
 
     private static func write(_ identity: NodeIdentity, to file: String) throws(DataDirectoryError) {
         do throws(FileError) {
-            try AtomicFile.write(Array(identity.json.utf8), to: file, mode: 0o644)
+            try AtomicFile.write(identity.json, to: file, mode: 0o644)
         } catch { throw .inaccessible(path: file, reason: error.description) }
     }
 }

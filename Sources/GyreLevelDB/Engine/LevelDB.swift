@@ -229,17 +229,6 @@ final class LevelDB: @unchecked Sendable {
     /// The number of tables in level 0 that await compaction.
     var levelZeroTables: Int { self.property("leveldb.num-files-at-level0").flatMap { Int($0) } ?? 0 }
 
-    /// Whether a large write would stall the next write until a flush or compaction ends. If so, this also turns off
-    /// the throttling of the compaction thread.
-    var isBusyWithTables: Bool {
-        let isBusy =
-            self.environment.map { gyre_log_env_is_flushing($0) } ?? false || self.levelZeroTables >= Self.levelZeroSlow
-        if isBusy { self.setTablesBehind(true) }
-        return isBusy
-    }
-    /// The number of tables in level 0 at which LevelDB starts to delay writes (`kL0_SlowdownWritesTrigger`).
-    private static let levelZeroSlow = 8
-
     /// The total size of all tables, with each level rounded to whole MiB.
     var tableBytes: Int64 {
         LevelFigures.read(self.property("leveldb.stats") ?? "").reduce(0) { $0 + Int64(clamping: $1.mebibytes) << 20 }

@@ -55,7 +55,6 @@ package final class LevelDBEngine: Sendable {
     let views = StoreViews()
     /// The log of the Merkle trees as it was at startup. The writer continues a copy.
     let treeLog: TreeLog?
-    private let keepsFiles: Atomic<Bool>
     /// The bytes that were truncated from the log at startup, because the previous process left a write incomplete.
     /// Usually zero.
     package var bytesCutOff: Int { self.database.bytesCutOff }
@@ -82,7 +81,6 @@ package final class LevelDBEngine: Sendable {
         self.options = options
         self.cache = RecordCache(bytesMax: options.recordCacheBytes, largeBytesMax: options.largeCacheBytes)
         self.values = ValueFiles(inDirectory: path)
-        self.keepsFiles = Atomic(options.keepsValueFiles)
         do {
             self.database = try LevelDB(path: path, options)
             var recovered = try Self.recover(self.database, owner, adopting, into: self.counters)
@@ -110,7 +108,6 @@ package final class LevelDBEngine: Sendable {
         self.options = options
         self.cache = RecordCache(bytesMax: 0, largeBytesMax: 0)
         self.values = ValueFiles(inDirectory: path)
-        self.keepsFiles = Atomic(false)
         self.treeLog = nil
         self.recovered = RecoveredState()
         self.database = try LevelDB(path: path, options, mode)
@@ -140,13 +137,6 @@ package final class LevelDBEngine: Sendable {
 
     /// Whether a table is known to be damaged, which a salvage at the next start can repair.
     package var hasDamagedTables: Bool { !self.database.damagedTables.isEmpty }
-
-    /// Enables value files for large records. Versions without support for value files must not open the store
-    /// afterward.
-    package func keepValueFiles() { self.keepsFiles.store(true, ordering: .relaxed) }
-
-    /// Whether large records are stored in value files.
-    var keepsValueFiles: Bool { self.keepsFiles.load(ordering: .relaxed) }
 
     /// Makes writes fail instead of waiting when the disk is full, so that the store can be closed. Thread-safe.
     func stopWaiting() {

@@ -75,9 +75,7 @@ package struct LevelDBOptions: Sendable {
     /// space reserved for compaction.
     var waitsForMerges = false
 
-    /// Whether records larger than `storeBytesMax` are stored in value files. `LevelDBEngine.keepValueFiles` enables
-    /// this on an open store.
-    package var keepsValueFiles = false
+    /// Larger records are stored in value files.
     package var storeBytesMax = ObjectRecord.largeBytes
 
     /// A request is *long* if it reads, writes or removes more than this many bytes of a record. Separate threads do

@@ -254,9 +254,6 @@ package final class StorageThreads: Sendable {
     private static let restFactor: Int64 = 3
     private static let restEach: Int64 = 1_000_000
     private static let restMax: Int64 = 150_000_000
-    /// The longest time that large writes wait for compaction. If compaction has failed, the write itself reports the
-    /// error.
-    private static let delayMax: Int64 = 4_000_000_000
 
     private func prepareWrites() {
         // On Linux, `nice` affects only the calling thread.
@@ -265,9 +262,6 @@ package final class StorageThreads: Sendable {
         do throws(StorageFailure) {
             while let (requests, isShared) = self.writes.takeLarge() {
                 let began = Mailbox.clock
-                while isShared, !self.engine.keepsValueFiles, self.engine.database.isBusyWithTables,
-                    Mailbox.clock - began < Self.delayMax
-                { usleep(2_000) }
                 self.writes.handBack(requests, try preparer.prepare(requests, isSteady: isShared))
                 guard let small = self.writes.awaitServed() else { return }
                 preparer.end()

@@ -33,7 +33,7 @@ extension LevelDB {
         if mustBeIntact, !isIntact { throw StorageFailure("a table of the store in \(self.path) is corrupt") }
         // Damage may hide the end of the log.
         if let stored, isWanted, isIntact { return stored }
-        if state.trees.isLogged { state.trees = RecoveredTrees() }
+        state.trees = RecoveredTrees()
         var batch = try WriteBatch()
         if (try? self.value(NodeRecord.checkpoint.key) == nil) != true { batch.delete(NodeRecord.checkpoint.key) }
         for table in [StorageTable.trees, .treeLog] { try self.removeAll(in: table, with: &batch) }

@@ -52,7 +52,7 @@ struct StoreRepair {
     /// Whether a salvage is worth attempting.
     var maySalvage: Bool { self.isEnabled && self.notes.has(.damagedTables) }
 
-    /// Makes an existing store ready to open. `beforeGaps` is called before a change that older programs must not see.
+    /// Makes an existing store ready to open. `beforeGaps` is called before a salvage leaves gaps in the store.
     mutating func run(beforeGaps: () throws(FileError) -> Void) throws(StoreRepairError) {
         if self.notes.has(.plan) { try self.execute(try self.storedPlan()) }
         if self.notes.has(.acceptLoss) { try self.acceptLoss() }

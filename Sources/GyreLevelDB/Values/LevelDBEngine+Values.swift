@@ -15,7 +15,7 @@ extension LevelDBEngine {
 
     /// Whether a record is stored in a value file.
     func keepsApart(_ record: ObjectRecord) -> Bool {
-        record.body.readableBytes > self.options.storeBytesMax && self.keepsValueFiles
+        record.body.readableBytes > self.options.storeBytesMax
     }
 
     /// Looks up `key` in LevelDB. Throws on an I/O error.

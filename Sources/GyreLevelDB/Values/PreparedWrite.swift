@@ -44,7 +44,6 @@ struct WritePreparer: ~Copyable {
     /// Returns the writes that could be prepared, keyed by their index in `requests`. Pass `isSteady` if the I/O must
     /// not delay syncs of the log.
     mutating func prepare(_ requests: [StorageRequest], isSteady: Bool) throws(StorageFailure) -> [Int: PreparedWrite] {
-        guard self.engine.keepsValueFiles else { return [:] }
         // Preparing a write includes an fsync. If commits are not synced, that wait is worthwhile only for very large
         // writes.
         let least =

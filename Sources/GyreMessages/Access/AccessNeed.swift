@@ -47,7 +47,7 @@ extension AdminRequest {
         // A clear also requires `list`, because its response counts keys and so reveals which keys existed.
         case .clear(let clear): .bucket([.write, .list], clear.bucket)
         // A partition has keys of all buckets.
-        case .compare, .cut: .everywhere(.read)
+        case .cut: .everywhere(.read)
         case .repair, .repairCounts, .repairCancel, .ring: .everywhere(.admin)
         case .access(let request): request.accessNeed
         case .inquire(let inquiry) where inquiry.topic == .changes:

@@ -1,4 +1,4 @@
-package import GyreBase
+import GyreBase
 package import GyreCausality
 import NIOCore
 
@@ -91,9 +91,6 @@ package struct UserRecord: Hashable, Sendable {
     package var secrets: [StoredSecret] { self.rights.secrets }
     /// The user's grants, sorted by scope.
     package var grants: [Grant] { self.rights.grants }
-
-    /// The oldest format that can represent all versions of this record.
-    package var format: FormatVersion { self.versions.allSatisfy(\.rights.rules.isEmpty) ? .access : .rules }
 
     /// Merges two records of the same user. The merge is commutative, associative and idempotent.
     package func merged(with other: UserRecord) -> UserRecord {

@@ -1,4 +1,4 @@
-/// A message between the coordinator of a cut and the other members. Since `FormatVersion.backupCuts`.
+/// A message between the coordinator of a cut and the other members.
 ///
 /// A *cut* consists of one read-only *view* of each node's store, all opened while no node acknowledges a write.
 package enum CutMessage: Hashable, Sendable {

@@ -1,7 +1,7 @@
 package import GyreBase
 package import NIOCore
 
-/// A backup's request to a node (docs/internals/backups.md). Since `FormatVersion.backupCuts`.
+/// A backup's request to a node (docs/internals/backups.md).
 ///
 /// A backup copies a *cut*: one read-only *view* of each node's store, all opened while no node acknowledges a write.
 package enum CutRequest: Hashable, Sendable {

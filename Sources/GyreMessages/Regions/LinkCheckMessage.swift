@@ -27,7 +27,7 @@ package struct LinkInventory: Field, Hashable, Sendable {
     }
 }
 
-/// The messages with which two clusters look for conflicts before their first link; since `FormatVersion.clusterIdentity`.
+/// The messages with which two clusters look for conflicts before their first link.
 package enum LinkCheckMessage: Field, Hashable, Sendable {
     /// A keepalive. Both ends send it every second, because the connection has no pings yet.
     case working

@@ -1,6 +1,6 @@
 package import GyreBase
 
-/// A message about regions or the change feed (docs/internals/regions.md); since `FormatVersion.regions`.
+/// A message about regions or the change feed (docs/internals/regions.md).
 ///
 /// It is sent in a frame of kind 0x3F, as a varint that identifies the case, followed by the fields as `Field` encodes
 /// them. A connection between regions begins with a `Hello` whose role is `region` (3). It also carries the frames for
@@ -19,9 +19,7 @@ package enum RegionMessage: Field, Hashable, Sendable {
     case ping(sent: UInt64, date: UInt64, ceiling: UInt64, table: UInt64)
     /// The answer to `ping`, with the sender's cluster time.
     case pong(sent: UInt64, wall: UInt64)
-    /// Merge these records, and replicate them to their other owners.
-    case records(tag: UInt64, [NamedRecord])
-    /// The answer to `records`. `but` lists the records that were not merged.
+    /// The answer to `changes`. `but` lists the records that were not merged.
     case merged(tag: UInt64, but: [Unmerged])
     /// Asks the receiver to merge the bucket records `homes`, finish its writes in flight, and answer when all other
     /// regions have those writes. `table` is the hash that the receiver's table of regions must have.
@@ -34,8 +32,7 @@ package enum RegionMessage: Field, Hashable, Sendable {
     case readLog(tag: UInt64, FeedRequest)
     /// The answer to `readLog`. `names` is nil if some changes were lost.
     case logRead(tag: UInt64, FeedPlace, names: [ObjectName]?)
-    /// The last message to a cluster that runs on copied disks, which must then unlink itself. This and the following
-    /// cases need `FormatVersion.clusterIdentity`.
+    /// The last message to a cluster that runs on copied disks, which must then unlink itself.
     case copyRefused(reason: String, by: UInt64, RemovalCause)
     /// A part of the conflict check before two regions are first linked.
     case check(LinkCheckMessage)
@@ -43,9 +40,8 @@ package enum RegionMessage: Field, Hashable, Sendable {
     case askBacklog(tag: UInt64)
     /// The answer to `askBacklog`.
     case backlog(tag: UInt64, LinkBacklog)
-    /// Like `records`, but the receiver may merge a journal by replaying its entries into the local journal
-    /// (`ReplayRequest`). It must not do so for the records at the indices in `exact`. This and the following cases
-    /// need `FormatVersion.regionReplay`.
+    /// Merge these records, and replicate them to their other owners. The receiver may merge a journal by replaying its
+    /// entries into the local journal (`ReplayRequest`), except for the records at the indices in `exact`.
     case changes(tag: UInt64, [NamedRecord], exact: [UInt64])
     /// Like `merged`, but also lists the journal tails that were not merged because the receiver lacks earlier writes.
     case mergedWithGaps(tag: UInt64, but: [Unmerged], [JournalGap])
@@ -61,7 +57,6 @@ package enum RegionMessage: Field, Hashable, Sendable {
         case .view(let view): writer.write(UInt64(4), view)
         case .ping(let sent, let date, let ceiling, let table): writer.write(UInt64(5), sent, date, ceiling, table)
         case .pong(let sent, let wall): writer.write(UInt64(6), sent, wall)
-        case .records(let tag, let records): writer.write(UInt64(7), tag, records)
         case .merged(let tag, let but): writer.write(UInt64(8), tag, but)
         case .flush(let tag, let table, let homes): writer.write(UInt64(9), tag, table, homes)
         case .flushed(let tag): writer.write(UInt64(10), tag)
@@ -86,7 +81,6 @@ package enum RegionMessage: Field, Hashable, Sendable {
         case 4: self = try .view(reader.read())
         case 5: self = try .ping(sent: reader.read(), date: reader.read(), ceiling: reader.read(), table: reader.read())
         case 6: self = try .pong(sent: reader.read(), wall: reader.read())
-        case 7: self = try .records(tag: reader.read(), reader.read())
         case 8: self = try .merged(tag: reader.read(), but: reader.read())
         case 9: self = try .flush(tag: reader.read(), table: reader.read(), homes: reader.read())
         case 10: self = try .flushed(tag: reader.read())

@@ -6,7 +6,7 @@ package struct RegionChange: Field, Hashable, Sendable {
     package var region: String
     /// The addresses of the region's nodes; empty to remove the region.
     package var seeds: [String]
-    /// `--merge` when adding and `--force` when removing; since `FormatVersion.clusterIdentity`.
+    /// `--merge` when adding and `--force` when removing.
     package var isForced: Bool
 
     package init(region: String, seeds: [String], isForced: Bool = false) {
@@ -59,8 +59,8 @@ package struct LinkFigures: Codable, Hashable, Sendable {
     package var fullInSeconds: UInt64?
     /// The greatest possible age of a change in the other region that has not arrived here; nil if it is unknown.
     package var incomingLagMilliseconds: UInt64?
-    /// Whether this region still lacks keys that the other one had when they were linked; nil from an older node.
-    package var isFilling: Bool?
+    /// Whether this region still lacks keys that the other one had when they were linked.
+    package var isFilling = false
 
     package init(region: String) { self.region = region }
 

@@ -2,7 +2,7 @@ package import GyreBase
 
 /// Why a region is no longer linked. On the wire and on disk; never renumber.
 ///
-/// All causes except `removed` need `FormatVersion.clusterIdentity`, and are stored only in the region that they concern.
+/// All causes except `removed` are stored only in the region that they concern.
 package enum RemovalCause: UInt64, Field, Comparable, CaseIterable, Sendable {
     /// An operator unlinked this region by a command in another region. It also replaces the other causes in formats
     /// that cannot store them.

@@ -9,8 +9,6 @@ package enum StrictGuarantee: UInt8, CaseIterable, Sendable {
     case hasSmallQuorum = 3
     /// The bucket is not strict, because fallbacks may stand in for its owners.
     case hasFallbacks = 4
-    /// The cluster has not adopted the format for ballots.
-    case awaitsUpgrade = 5
     /// A change of the ring must end first.
     case awaitsRing = 6
     /// Some member has not confirmed that it uses ballots for the bucket.
@@ -23,7 +21,7 @@ package enum StrictGuarantee: UInt8, CaseIterable, Sendable {
     /// Whether the bucket is configured to be strict, but the guarantee has not begun.
     package var isWaiting: Bool {
         switch self {
-        case .awaitsUpgrade, .awaitsRing, .awaitsNodes, .awaitsHints, .awaitsRepair: true
+        case .awaitsRing, .awaitsNodes, .awaitsHints, .awaitsRepair: true
         case .inForce, .hasSiblings, .hasSmallQuorum, .hasFallbacks: false
         }
     }
@@ -38,7 +36,6 @@ package enum StrictGuarantee: UInt8, CaseIterable, Sendable {
         case .hasSiblings: "conflicts=siblings"
         case .hasSmallQuorum: "r or w is below a majority"
         case .hasFallbacks: "sloppy=on"
-        case .awaitsUpgrade: "all nodes to be upgraded and running"
         case .awaitsRing: "the ring change to finish"
         case .awaitsNodes: "all nodes to confirm the switch"
         case .awaitsHints: "hints to be delivered"

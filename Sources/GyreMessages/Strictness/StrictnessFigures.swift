@@ -19,8 +19,8 @@ package struct StrictnessFigures: Hashable, Sendable {
 
     /// The effective value of `strict-redis`.
     package var isRedisStrict = false
-    /// Whether an operator has chosen that value, by command or by option; nil if the node's version does not say.
-    package var isChosen: Bool?
+    /// Whether an operator has chosen that value, by command or by option.
+    package var isChosen = false
     /// Buckets whose guarantee is in force.
     package var inForce = Count()
     /// Buckets whose guarantee has not begun.
@@ -53,12 +53,12 @@ package struct StrictnessFigures: Hashable, Sendable {
     /// Creates the figures of a node without strict buckets.
     package init() {}
 
-    /// Reads `counters` from a report; nil if the node's version has no strict keys.
+    /// Reads `counters` from a report; nil if it has none, like the report of a node that cannot use its store.
     package init?(_ report: StatusReport) {
         func value(_ name: String) -> UInt64? { report.counters.first { $0.name == name }?.value }
         guard let setting = value(Name.setting) else { return nil }
         self.isRedisStrict = setting != 0
-        self.isChosen = value(Name.isChosen).map { $0 != 0 }
+        self.isChosen = value(Name.isChosen) == 1
         self.inForce.databases = value(Name.databasesInForce) ?? 0
         self.inForce.buckets = value(Name.bucketsInForce) ?? 0
         self.waiting.databases = value(Name.databasesWaiting) ?? 0
@@ -83,6 +83,7 @@ package struct StrictnessFigures: Hashable, Sendable {
             StatusReport.Counter(name: Name.weakenedByOptions, value: self.weakenedByOptions),
             StatusReport.Counter(name: Name.weakenedByProperties, value: self.weakenedByProperties),
             StatusReport.Counter(name: Name.exceedsReplicas, value: self.exceedsReplicas ? 1 : 0),
-        ] + (self.isChosen.map { [StatusReport.Counter(name: Name.isChosen, value: $0 ? 1 : 0)] } ?? [])
+            StatusReport.Counter(name: Name.isChosen, value: self.isChosen ? 1 : 0),
+        ]
     }
 }

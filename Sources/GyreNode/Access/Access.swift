@@ -8,22 +8,9 @@ import NIOCore
 /// A node's state for users and permissions.
 struct AccessState {
     var spread: GossipedTable<AccessTable>
-    /// Changes that wait until every member has adopted the format that they need.
-    var waiting: [WaitingAccess] = []
 
     /// Starts with the table that was read from the disk.
     init(_ table: AccessTable, series: OriginSeries) { self.spread = GossipedTable(table, series: series) }
-}
-
-/// An access change that waits for the members to adopt its format.
-struct WaitingAccess {
-    /// The maximum number of waiting changes.
-    static let countMax = 64
-
-    let request: AccessRequest
-    let target: ReplyTarget
-    /// When the request fails if it is still waiting, shortly before its client times out.
-    let deadline: Instant
 }
 
 /// A validated access change that is ready to be stored.
@@ -31,11 +18,6 @@ private enum AccessChange {
     case mode(AccessModeRecord)
     /// `takesAway` is true if the change revokes rights, and must therefore win over concurrent grants on other nodes.
     case user(UserName, UserRights, takesAway: Bool)
-
-    /// The oldest format that can store the change.
-    var format: FormatVersion {
-        if case .user(_, let rights, _) = self, !rights.rules.isEmpty { .rules } else { .access }
-    }
 }
 
 /// Handles requests for users and permissions, and spreads changes to all nodes (docs/internals/access.md).
@@ -46,15 +28,13 @@ extension Node {
     package var accessTable: AccessTable { self.access.spread.table }
 
     /// Handles a request about users or the access mode. It is never forwarded, because every node has the whole table.
-    mutating func onAccess(_ request: AccessRequest, _ target: ReplyTarget, timeout: TimeSpan) {
+    mutating func onAccess(_ request: AccessRequest, _ target: ReplyTarget) {
         let table = self.access.spread.table
         switch request {
         case .mode: self.answerAccess(target)
         case .users: self.answer(target, .access(AccessReport(mode: table.mode, users: table.reports)))
         case .user(let name): self.answerAccess(target, name)
-        case .setMode, .change:
-            let span = min(max(timeout, .milliseconds(1)), self.options.timeoutMost)
-            self.changeAccess(request, target, until: self.now.instant.advanced(by: span / 10 * 9))
+        case .setMode, .change: self.changeAccess(request, target)
         }
     }
 
@@ -67,7 +47,7 @@ extension Node {
 
     // MARK: - A change
 
-    private mutating func changeAccess(_ request: AccessRequest, _ target: ReplyTarget, until deadline: Instant) {
+    private mutating func changeAccess(_ request: AccessRequest, _ target: ReplyTarget) {
         // A node that is stopping or leaving might not be able to spread the change.
         if self.draining || self.ring.members.isEmpty || self.isBanned || self.isOut {
             return self.answer(target, .failed(.notMember))
@@ -81,10 +61,6 @@ extension Node {
         }
         // The requested state is already durable, so it can be reported at once.
         guard let change else { return self.answerChanged(request, target) }
-        // If the table already uses this format, do not wait for other members: a revocation must take effect now.
-        guard self.access.spread.staged.format ?? .first >= change.format || self.tryToAdopt(change.format) else {
-            return self.letAccessWait(request, target, for: change.format, until: deadline)
-        }
         guard let record = self.record(of: change) else { return self.refuseAccess(target) }
         let batch = self.access.spread.stage(record)
         self.keepAccess(.change(target, batch))
@@ -200,9 +176,6 @@ extension Node {
     }
 
     private mutating func keepAccess(_ work: AccessWork) {
-        // Older versions would ignore the users or their rules. Adopting the format keeps them from opening this disk.
-        let format = self.access.spread.staged.format ?? .access
-        self.adopt(format)
         let tag = self.diskTag(.access(work))
         self.store(.keep(tag, document: .access, self.access.spread.staged.document))
     }
@@ -233,51 +206,6 @@ extension Node {
         for name in table.changedUsers(since: before) {
             self.event(.user(name, isEnabled: table.rights(of: name)?.isEnabled ?? false))
         }
-    }
-
-    // MARK: - Waiting for the first change
-
-    /// Delays the first access change, or the first ACL rule, until no member can roll back to a version that would
-    /// ignore it. The change is refused if an operator must act first.
-    private mutating func letAccessWait(
-        _ request: AccessRequest, _ target: ReplyTarget, for format: FormatVersion, until deadline: Instant
-    ) {
-        if let reason = self.hindrance(to: format) { return self.answer(target, .failed(.badRequest(reason))) }
-        guard self.now.instant < deadline else {
-            let members = self.membership.members.filter { $0.state != .removed }
-            let ready = members.count { $0.diskFormat >= format }
-            return self.answer(
-                target, .failed(.unavailable(needed: UInt8(clamping: members.count), got: UInt8(clamping: ready))))
-        }
-        guard self.access.waiting.count < WaitingAccess.countMax else { return self.refuseAccess(target) }
-        self.access.waiting.append(WaitingAccess(request: request, target: target, deadline: deadline))
-    }
-
-    /// Returns an error message if an operator must act before `format` can be adopted, or nil if waiting suffices.
-    private func hindrance(to format: FormatVersion) -> String? {
-        let members = self.membership.members.filter { $0.state != .removed }
-        if let old = members.first(where: { $0.format < format }) {
-            let harm =
-                format == .access
-                ? "does not support authentication and would accept every client"
-                : "would ignore ACL rules for keys, channels and commands"
-            return "\(old.name) runs an older version, which \(harm); upgrade all nodes first"
-        }
-        if let objection = self.objectionOfHold(to: format) { return objection }
-        if let away = self.joinedMembers.first(where: { $0.liveness == .dead && $0.diskFormat < format }) {
-            return
-                "\(away.name) is down, and this change must first upgrade the data format on every node; "
-                + "start \(away.name) or remove it from the cluster"
-        }
-        return nil
-    }
-
-    /// Retries the waiting changes.
-    mutating func continueAccess() {
-        guard !self.access.waiting.isEmpty else { return }
-        let waiting = self.access.waiting
-        self.access.waiting = []
-        for one in waiting { self.changeAccess(one.request, one.target, until: one.deadline) }
     }
 
     // MARK: - Gossip

@@ -93,13 +93,6 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
         return rights
     }
 
-    /// The oldest format that can store all records, or nil if there are none.
-    var format: FormatVersion? {
-        if self.contents.hasOrigins { return .recordOrigins }
-        return self.records.lazy.map { if case .user(let user) = $0 { user.format } else { FormatVersion.access } }
-            .max()
-    }
-
     /// The number of users that have not been removed.
     var userCount: Int { self.rights.values.count { !$0.isRemoved } }
 

@@ -116,13 +116,12 @@ extension RepairCounts {
 }
 
 /// The sender of a question about this node's replica of a partition.
-enum ExchangeAsker {
-    /// Another owner. `tag` identifies its exchange and `step` the question.
-    case node(NodeID, tag: UInt64, step: UInt32)
-    /// A client, for a backup.
-    case client(ReplyTarget)
-
-    func isNode(_ node: NodeID) -> Bool { if case .node(node, _, _) = self { true } else { false } }
+struct ExchangeAsker {
+    let node: NodeID
+    /// Identifies the sender's exchange.
+    let tag: UInt64
+    /// Identifies the question within that exchange.
+    let step: UInt32
 }
 
 /// A question from another node's exchange that needs several storage requests.

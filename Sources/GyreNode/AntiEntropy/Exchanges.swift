@@ -541,7 +541,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
             self.follow(index, next, &host)
         }
         var asked: [Int] = []
-        self.served.indices(into: &asked) { $0.asker.isNode(node) }
+        self.served.indices(into: &asked) { $0.asker.node == node }
         for index in asked { _ = self.served.remove(index) }
     }
 
@@ -564,7 +564,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         _ host: inout Host
     ) {
         if host.otherRing != nil, let step = question.ringStep { host.visit(step) }
-        let asker = ExchangeAsker.node(node, tag: tag, step: step)
+        let asker = ExchangeAsker(node: node, tag: tag, step: step)
         // The peer does not know that this node was removed, and would rely on a replica that may be incomplete.
         if host.isRemoved(host.me) { return self.reply(to: asker, .notReady, &host) }
         if case .objects = question, self.throttle.delays(.serving, at: host.now.instant) {
@@ -586,10 +586,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
     }
 
     func reply(to asker: ExchangeAsker, _ answer: ExchangeAnswer, _ host: inout Host) {
-        switch asker {
-        case .node(let node, let tag, let step): host.say(node, .exchanged(tag: tag, step: step, answer))
-        case .client(let target): host.answer(target, .compared(answer))
-        }
+        host.say(asker.node, .exchanged(tag: asker.tag, step: asker.step, answer))
     }
 
     func respond(to question: ExchangeQuestion, of partition: Int, _ asker: ExchangeAsker, _ host: inout Host) {
@@ -602,7 +599,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
             case .inners(let words): self.reply(to: asker, .inners(words), &host)
             case .notReady:
                 // Do not answer `notReady`, or the peer would keep waiting for a tree that cannot be built.
-                if case .node = asker, host.isTreeDamaged(partition) {
+                if host.isTreeDamaged(partition) {
                     return self.reply(to: asker, .overloaded, &host)
                 }
                 self.reply(to: asker, .notReady, &host)
@@ -674,7 +671,6 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
 
     private func onServedList(_ asker: ExchangeAsker, isWhole: Bool, _ outcome: StorageOutcome, _ host: inout Host) {
         guard case .listed(let page) = outcome else {
-            if case .client(let target) = asker { return host.answer(target, .failed(.corrupt)) }
             return self.reply(to: asker, .notReady, &host)
         }
         let entries = self.soundEntries(of: page, &host)
@@ -685,7 +681,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         } else if isWhole {
             let sound = page.entries.filter { $0.digest != nil }
             let records = sound.map { NamedRecord(name: $0.name, record: $0.record) }
-            if case .node = asker { self.notePage(records, .serving, &host) }
+            self.notePage(records, .serving, &host)
             answer = .objects(records, isComplete: page.isComplete)
         } else {
             answer = .keys(entries, isComplete: page.isComplete)

@@ -117,10 +117,6 @@ final class BackupCuts<Host: CutHost & ~Copyable> {
 
     private func beginCut(limitMilliseconds: UInt32, excluded: [NodeID], _ target: ReplyTarget, _ host: inout Host) {
         guard !host.isNoMember else { return host.answer(target, .failed(.notMember)) }
-        if let old = host.membership.members.first(where: { $0.state != .removed && $0.format < .backupCuts }) {
-            let reason = "node \(old.name) runs a version of Gyre that cannot take part in a consistent backup"
-            return host.answer(target, .failed(.badRequest(reason)))
-        }
         guard let ring = host.stableRing else { return host.answer(target, .cut(.report(CutReport(.ringChanging)))) }
         guard self.attempts.count < CutAttempt.countMax else {
             return host.answer(target, .cut(.report(CutReport(.busy))))

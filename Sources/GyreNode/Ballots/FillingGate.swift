@@ -23,7 +23,7 @@ extension Node {
     /// Returns the operations that must end before `node` may compare these tokens with this node, or nil if it need
     /// not wait. Also tells `node` the ballot that new proposals must exceed.
     mutating func fillingGate(for node: NodeID, about tokens: ClosedRange<Token>) -> FillingGate? {
-        guard self.hasAdopted(.ballots),
+        guard
             self.otherRing != nil || self.membership.record(of: node) == nil || self.isPeerRebuilding(node)
         else { return nil }
         // Send the ballot floor, because `node` has not seen the ballots of the tombstones that were removed here.

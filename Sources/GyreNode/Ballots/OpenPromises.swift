@@ -28,7 +28,7 @@ extension Node {
 
     /// Continues the background work that closes promises. Called on every tick.
     mutating func closeOpenPromises() {
-        guard self.hasAdopted(.ballots), !self.isNoMember else { return }
+        guard !self.isNoMember else { return }
         self.planFloorComparisons()
         self.closeFailedSets()
     }

@@ -65,7 +65,6 @@ extension Node {
     mutating func onPromise(from node: NodeID, _ request: PromiseRequest) {
         let name = request.name
         let grant = if case .held(let number) = request.grant { number } else { request.tag }
-        self.adopt(.ballots)
         if node != self.me, self.isForeign(name.token) { self.tellRing(to: node, wantsRest: true) }
         guard self.locks.grants.isGranted(grant, of: node, for: name), self.mayPromise(for: name),
             node == self.me || self.inFlight < self.options.inFlightMax

@@ -27,7 +27,7 @@ extension Node {
     /// Returns the `BallotUse` that a bucket would have with these properties and this value of `strict-redis`.
     mutating func ballotUse(in bucket: ByteBuffer, with properties: BucketProperties?, isRedisStrict: Bool) -> BallotUse
     {
-        guard self.hasAdopted(.ballots), self.clusterID != nil, Self.showsOne(in: bucket, with: properties),
+        guard self.clusterID != nil, Self.showsOne(in: bucket, with: properties),
             self.hasMajorityQuorums(with: properties)
         else { return .never }
         guard self.allowsFallbacks(in: bucket, with: properties, isRedisStrict: isRedisStrict) else { return .always }
@@ -121,7 +121,7 @@ extension Node {
     /// Remembers that a forwarded request was refused without any effect.
     mutating func noteRefusal(_ failure: Failure, ofForward tag: UInt64, from node: NodeID) {
         let id = RequestID(client: node.rawValue, sequence: tag)
-        guard self.hasAdopted(.ballots), !failure.mayHaveEffect, self.requestLog[id] == nil else { return }
+        guard !failure.mayHaveEffect, self.requestLog[id] == nil else { return }
         self.requestLog.finish(id, .failed(failure), at: self.now.instant)
     }
 }

@@ -128,9 +128,7 @@ extension Node {
                 target, .failed(.badRequest("cannot change the bucket: its version counter is at the maximum")))
         }
         let record = known.changed(to: properties, version: BucketVersion(counter: counter, node: self.me))
-        // Per-property versions need the format `.regionReplay`, which is adopted once every node in every region reads
-        // it.
-        self.keepChange(self.hasAdopted(.regionReplay) ? record : record.withoutPropertyVersions, target)
+        self.keepChange(record, target)
     }
 
     private mutating func keepChange(_ record: BucketRecord, _ target: ReplyTarget) {
@@ -139,13 +137,6 @@ extension Node {
     }
 
     private mutating func keepBuckets(_ work: BucketWork) {
-        if self.buckets.staged.contents.hasOrigins {
-            self.adopt(.recordOrigins)
-        } else if self.buckets.staged.records.contains(where: \.hasPropertyVersions) {
-            self.adopt(.regionReplay)
-        } else if self.buckets.staged.records.contains(where: { $0.properties.home != nil }) {
-            self.adopt(.regions)
-        }
         let tag = self.diskTag(.buckets(work))
         self.store(.keep(tag, document: .buckets, self.buckets.staged.document))
     }

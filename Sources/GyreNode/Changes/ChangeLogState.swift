@@ -144,10 +144,10 @@ package struct ChangeLogState {
     // MARK: - Turning on and off
 
     /// Returns the change that the disk has to make, if any. The caller must then call `endTurn` with the disk's reply.
-    package mutating func beginTurn(isWanted: Bool, hasPutsInFlight: Bool, mayStoreRuns: Bool = false) -> Turn? {
+    package mutating func beginTurn(isWanted: Bool, hasPutsInFlight: Bool) -> Turn? {
         guard !self.isTurning else { return nil }
         guard self.isBroken || isWanted != (self.extent.epoch != 0) else {
-            guard self.needsRun, mayStoreRuns else { return nil }
+            guard self.needsRun else { return nil }
             self.isTurning = true
             return .newRun
         }

@@ -49,7 +49,7 @@ extension Node {
     mutating func turnLog() {
         let isWanted = self.isLinked || self.watchedFor > .zero
         let turn = self.changeLog.beginTurn(
-            isWanted: isWanted, hasPutsInFlight: self.puts.count > 0, mayStoreRuns: self.hasAdopted(.regionReplay))
+            isWanted: isWanted, hasPutsInFlight: self.puts.count > 0)
         guard let turn else { return }
         switch turn {
         case .off: self.askLog(.turn(epoch: 0), .turned)

@@ -20,7 +20,6 @@ protocol TombstoneHost: NodeContext, ~Copyable {
     var canSendToOtherRegions: Bool { get }
 
     func isInFlight(_ tag: UInt64) -> Bool
-    func allMembersRead(_ format: FormatVersion) -> Bool
     func isRemote(_ node: NodeID) -> Bool
     /// Whether a node of any region can be reached.
     func canTell(_ node: NodeID) -> Bool
@@ -88,8 +87,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
         }
         self.nextAt = host.now.instant.advanced(by: host.options.deletion.retryInterval)
         let members = host.collectors
-        guard members.first == host.me, host.mayCollect, members.allSatisfy({ host.canTell($0) }),
-            host.allMembersRead(.tombstoneGC)
+        guard members.first == host.me, host.mayCollect, members.allSatisfy({ host.canTell($0) })
         else { return }
         self.number &+= 1
         let round = TombstoneRound(
@@ -123,7 +121,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
             self.round?.last = min(round.last, last)
         case .quiet where !round.isListing: break
         case .refused: return self.endRound(after: host.options.deletion.retryInterval, &host)
-        case .list, .listed, .finish, .finishFor, .marker, .quiet, .drop: return
+        case .list, .listed, .finish, .marker, .quiet, .drop: return
         }
         self.round?.waiting.removeAll { $0 == node }
         guard self.round?.waiting.isEmpty ?? false else { return }
@@ -155,7 +153,7 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
         round.waiting = round.members
         self.round = round
         guard round.drops.isEmpty else {
-            return self.tellCollectors(.finishFor(round: round.number, marks: all), &host)
+            return self.tellCollectors(.finish(round: round.number, marks: all), &host)
         }
         self.advance(upTo: round.last)
         let options = host.options.deletion
@@ -215,10 +213,8 @@ final class TombstoneCollector<Host: TombstoneHost & ~Copyable> {
         switch message {
         case .list(let round, let view, let from, let countMax):
             self.listTombstones(round, view, from: from, countMax: Int(countMax), for: node, &host)
-        case .finishFor(let round, let marks):
+        case .finish(let round, let marks):
             host.event(.collecting(marks))
-            self.onMessage(from: node, .finish(round: round), &host)
-        case .finish(let round):
             guard self.part?.number == round, self.part?.leader == node else { return }
             self.beginEnding(&host)
         case .marker(let round):

@@ -314,14 +314,9 @@ final class Gaps<Host: GapHost & ~Copyable> {
         guard let peer = round.peers.last else { return self.endRound(partition, host) }
         guard host.isReachable(peer) else { return self.finishPeer(partition, vouching: LeafSet(), &host) }
         // A hint from before the loss may contain a proposal that this node has forgotten.
-        let mayVouch = self.knowsGaps(peer, host) && !host.hasEarlierHints(for: peer)
+        let mayVouch = !host.hasEarlierHints(for: peer)
         self.partitions[partition]?.round?.current = mayVouch ? round.leaves : LeafSet()
-        guard self.knowsGaps(peer, host) else { return self.fetch(partition, &host) }
         self.ask(partition, as: GapRound.Step.askingBefore, &host)
-    }
-
-    private func knowsGaps(_ peer: NodeID, _ host: borrowing Host) -> Bool {
-        host.membership.record(of: peer)?.format ?? .unversioned >= .gaps
     }
 
     private func ask(_ partition: Int, as step: (UInt64) -> GapRound.Step, _ host: inout Host) {

@@ -21,7 +21,6 @@ protocol HandoffHost: NodeContext, ~Copyable {
     func sequencesOfPuts(from client: UInt64) -> Set<UInt64>
 
     mutating func drawTemporaryAuthor() -> NodeID
-    mutating func adoptFormat(of record: ByteBuffer)
     /// Tells tombstone collection that a hint was stored.
     mutating func noteHintStored()
     /// Merges a hint into the local store, and reports the result to `onDelivered`.
@@ -144,7 +143,6 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
 
     /// Stores a hint for `target` on the local disk.
     func keepHint(for target: NodeID, _ name: ObjectName, _ record: ByteBuffer, _ host: inout Host) {
-        host.adoptFormat(of: record)
         let tag = host.diskTag(.hint(.store(target: target, name)))
         let hint = HintRequest.keep(target: target, name, record: record, at: host.now.wall)
         host.store(.hint(tag, hint))

@@ -79,27 +79,4 @@ extension Node {
     func isIncomplete(_ partition: Int) -> Bool {
         self.repairs.isRebuilding(partition) || self.gaps.hasGap(in: partition)
     }
-
-    /// Answers a client's read-only anti-entropy request about this node's replica of a partition.
-    mutating func onCompare(_ partition: Int, _ question: ExchangeQuestion, _ target: ReplyTarget) {
-        let shape = self.trees.shape
-        guard partition < shape.partitionCount else {
-            return self.answer(
-                target,
-                .failed(
-                    .badRequest(
-                        "partition \(partition) does not exist; the cluster has \(shape.partitionCount) partitions")))
-        }
-        // Refuse while rebuilding: a key that is missing from this replica may still exist in the cluster.
-        guard !self.isNoMember, !self.isIncomplete(partition) else {
-            return self.answer(target, .failed(.notMember))
-        }
-        self.noteBackupActivity()
-        switch question {
-        case .root, .gatedRoot, .leaves, .keys, .records, .objects:
-            self.exchanges.admit(question, of: partition, .client(target), &self)
-        case .merge, .suspect:
-            self.answer(target, .failed(.badRequest("only nodes can send anti-entropy requests that modify data")))
-        }
-    }
 }

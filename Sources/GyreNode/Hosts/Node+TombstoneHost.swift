@@ -16,10 +16,10 @@ extension Node: TombstoneHost {
         (self.membership.members.filter { $0.state != .removed }.map(\.node) + self.remoteNodes).sorted()
     }
 
-    /// The number of members that block a tombstone round, because they are unreachable or too old to support it.
+    /// The number of members that block a tombstone round, because they are unreachable.
     var collectorsMissing: Int {
         self.membership.members.count {
-            $0.state != .removed && (!self.isReachable($0.node) || $0.format < .tombstoneGC)
+            $0.state != .removed && !self.isReachable($0.node)
         } + self.regions.remotes.reduce(0) { $0 + max(0, max(1, $1.members.count) - $1.connections.count) }
     }
 
@@ -56,7 +56,7 @@ extension Node: TombstoneHost {
         let isDropped = siblings.isDroppable
         guard isDropped || self.mergesByRules(in: name.bucket) else {
             // The bucket has been switched back to showing siblings, so they must not be joined.
-            if self.hasAdopted(.merging), entry.hasExpiry {
+            if entry.hasExpiry {
                 self.expiry.requestsInFlight += 1
                 let moment = self.believesExpiries(of: siblings) ? self.collectedBefore(self.now) : .ended
                 let tag = self.diskTag(.expiry(.collect(name)))

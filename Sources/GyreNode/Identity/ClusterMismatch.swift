@@ -6,8 +6,6 @@ package enum ClusterMismatch: Hashable, Sendable, CustomStringConvertible {
     case different(own: ClusterID, peer: ClusterID)
     /// The peer has no cluster ID. This is briefly normal while it joins.
     case peerHasNone(own: ClusterID)
-    /// The peer runs a version without cluster IDs.
-    case peerIsOlder(own: ClusterID)
     /// This node has no cluster ID, and may not adopt the peer's.
     case notAdopted(peer: ClusterID)
 
@@ -18,8 +16,6 @@ package enum ClusterMismatch: Hashable, Sendable, CustomStringConvertible {
             "the peer belongs to another cluster: its cluster ID is \(peer) instead of \(own)"
         case .peerHasNone(let own):
             "the peer has no cluster ID yet; to join cluster \(own), it needs a member of that cluster as a seed"
-        case .peerIsOlder(let own):
-            "the peer runs an older version without cluster IDs, so it cannot join cluster \(own)"
         case .notAdopted(let peer):
             "the peer has cluster ID \(peer), but this node has none; an existing node accepts an ID only from an "
                 + "owner in its ring, and a new node only from a seed"

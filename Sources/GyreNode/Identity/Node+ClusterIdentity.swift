@@ -8,8 +8,8 @@ import GyreRing
 /// A peer connection carries messages one way, so only the dialing node compares the IDs. Its shell delivers
 /// `NodeInput.welcomed`, and then uses the connection if `mismatch(with:)` returns nil.
 extension Node {
-    /// The ID of this node's cluster; nil until it has founded or joined one, and during an upgrade from a version
-    /// without IDs.
+    /// The ID of this node's cluster; nil until it has founded or joined one, and in a migrated cluster that has not
+    /// received one yet.
     package var clusterID: ClusterID? { self.identity.id }
 
     /// The name of an unreachable owner whose address is now used by a different node, `peer`; nil if there is none.
@@ -29,8 +29,7 @@ extension Node {
         case (let own?, let peer?): own == peer ? nil : .different(own: own, peer: peer)
         case (nil, let peer?): .notAdopted(peer: peer)
         case (let own?, nil):
-            welcome.protocolVersion < FormatVersion.clusterIdentity.rawValue
-                ? .peerIsOlder(own: own) : .peerHasNone(own: own)
+            .peerHasNone(own: own)
         }
     }
 

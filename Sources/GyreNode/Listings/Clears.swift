@@ -98,10 +98,6 @@ extension Node {
             if self.isNoMember { return .notMember }
             // A clear skips keys that appear expired. With a wrong clock, they would reappear once it is corrected.
             if self.isTimeDisputed { return .clocksDisagree }
-            guard self.allMembersRead(.tombstoneGC) else {
-                return .badRequest(
-                    "a node runs an older version that cannot clear buckets; upgrade all nodes first")
-            }
             guard self.clears.count < ClearOperation.countMax, self.inFlight < self.options.inFlightMax else {
                 self.counters.overloaded += 1
                 return .overloaded

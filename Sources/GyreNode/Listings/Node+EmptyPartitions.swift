@@ -15,9 +15,8 @@ extension Node {
         of bucket: ByteBuffer, in tokens: ClosedRange<Token>, keysWanted: Int, leftOut: [NodeID]
     ) -> (empty: EmptyPartitions, peers: [NodeID])? {
         let own = self.keyCounts(of: bucket)
-        var peers: [NodeID] = []
-        for node in own.owners where !leftOut.contains(node) && !self.isAvoided(node) {
-            if let record = self.membership.record(of: node), record.format >= .inquiries { peers.append(node) }
+        let peers = own.owners.filter {
+            !leftOut.contains($0) && !self.isAvoided($0) && self.membership.record(of: $0) != nil
         }
         let partitions =
             self.ring.partition(of: tokens.lowerBound).index...self.ring.partition(of: tokens.upperBound).index

@@ -82,12 +82,8 @@ extension Node {
         return .refused
     }
 
-    /// How long an owner keeps a grant for a holder that has gone silent. It is longer until the format `.quickLocks`
-    /// is adopted, because holders that run older versions have a longer lease.
-    var leaseAtOwner: TimeSpan {
-        self.hasAdopted(.quickLocks)
-            ? TimeSpan(nanoseconds: self.options.lockLease.nanoseconds + 200_000_000) : self.options.lockFarewell
-    }
+    /// How long an owner keeps a grant for a holder that has gone silent.
+    var leaseAtOwner: TimeSpan { self.options.lockLease + .milliseconds(200) }
 
     /// Extends a grant by another lease. Returns false if the grant has ended.
     mutating func renewGrant(_ tag: UInt64, of holder: NodeID, for name: ObjectName) -> Bool {

@@ -46,7 +46,7 @@ extension Node {
         let name = self.locks[index].name
         let until = self.locks[index].deadline.advanced(by: self.options.lockFarewell)
         guard self.locks[index].owners.count == 2, let localIndex = self.locks[index].owners.firstIndex(of: self.me),
-            self.locks[index].allowsFastPath, self.otherRing == nil, self.hasAdopted(.quickLocks),
+            self.locks[index].allowsFastPath, self.otherRing == nil,
             self.locks.grants.take(LockGrantTable.LockGrant(holder: self.me, tag: tag, until: until), for: name)
         else { return false }
         self.locks[index].owners.swapAt(0, localIndex)

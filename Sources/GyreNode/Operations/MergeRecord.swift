@@ -114,7 +114,6 @@ extension Node {
         for entry in records {
             if source.countsTowardLoad { self.writes.recordBytes += entry.record.readableBytes }
             let tag = self.diskTag(source.work(for: entry, at: self.me))
-            self.adoptFormat(of: entry.record)
             switch source {
             case .peer, .readRepair, .verification, .localHint, .exchange, .servedExchange:
                 self.merge(entry, tag: tag, from: source, receivedAt: nil)
@@ -134,10 +133,9 @@ extension Node {
 
     /// Whether a committed transaction may release its locks before its merges are synced to disk.
     ///
-    /// It may not while older program versions are supported, because they would mistake a torn, unsynced write for
-    /// corruption. Nor may it while the transaction log has an urgent batch to write: that batch may contain this
-    /// transaction's entry, which would then reach the disk after the merges.
-    private var mayMergeWithoutSync: Bool { self.hasAdopted(.fastCommits) && !self.transactions.log.isUrgent }
+    /// It may not while the transaction log has an urgent batch to write: that batch may contain this transaction's
+    /// entry, which would then reach the disk after the merges.
+    private var mayMergeWithoutSync: Bool { !self.transactions.log.isUrgent }
 
     /// Calls `mergeRecords` with a single record.
     @discardableResult

@@ -21,7 +21,6 @@ extension Node {
             }
         case .write(let write):
             if self.deferIfForming(request, target, timeout: timeout) || self.answerAgain(write.id, target) { return }
-            let request = self.withoutEndMark(write).map(ClientRequest.write) ?? request
             self.coordinate(request, write.name, target, timeout: timeout)
         }
     }
@@ -42,11 +41,10 @@ extension Node {
         case .bucketShow(let name): self.answerBucket(name, target)
         case .bucketSet(let name, let changes): self.changeBucket(name, changes, target)
         case .ring(let request): self.onRingRequest(request, target, timeout: timeout)
-        case .compare(let partition, let question): self.onCompare(Int(partition), question, target)
         case .cut(let request): self.cuts.onRequest(request, target, &self)
         case .moment(let date): self.tellMoment(after: date, target, timeout: timeout)
         case .clear(let clear): self.startClear(clear, target, timeout: timeout)
-        case .access(let request): self.onAccess(request, target, timeout: timeout)
+        case .access(let request): self.onAccess(request, target)
         case .transact: self.answer(target, .failed(.badRequest("a transaction cannot be forwarded to another node")))
         case .operate:
             self.answer(target, .failed(.badRequest("a key operation must be sent directly over a client connection")))
@@ -70,7 +68,6 @@ extension Node {
     private mutating func coordinate(
         _ request: ClientRequest, _ name: ObjectName, _ target: ReplyTarget, timeout: TimeSpan
     ) {
-        if !self.hasAdopted(.merging) { self.adoptAutomaticFormats() }
         let needs = self.needed(by: request)
         if let failure = self.refusal(of: request, isPossible: needs != nil) {
             if failure == .overloaded { self.counters.overloaded += 1 }
@@ -127,7 +124,7 @@ extension Node {
                 $0.count >= all.needed
             }
             var readOptions = self.readOptions(for: get)
-            readOptions.skipsValues = readOptions.checksExistence && self.hasAdopted(.regionReplay)
+            readOptions.skipsValues = readOptions.checksExistence
             self.beginGet(
                 GetOperation(
                     target: target, name: name, readOptions: readOptions,
@@ -191,9 +188,9 @@ extension Node {
 
     private mutating func refusal(ofContents put: PutRequest) -> Failure? {
         let valueBytes = put.value.readableBytes
-        if valueBytes > self.valueBytesMax {
-            guard Collection.Kind(put.metadata) != nil, self.tryToAdopt(.journals) else {
-                return .tooLarge(limit: UInt64(self.valueBytesMax))
+        if valueBytes > self.options.valueBytesMax {
+            guard Collection.Kind(put.metadata) != nil else {
+                return .tooLarge(limit: UInt64(self.options.valueBytesMax))
             }
             // A merge can grow a collection past the limit. Writing it back after a read must be allowed, or it could
             // never shrink.
@@ -209,12 +206,6 @@ extension Node {
         if put.metadata.hasTooManyFields { return .tooLarge(limit: UInt64(VersionMetadata.fieldsMax)) }
         if let failure = Self.refusal(ofJournalEntry: put) { return failure }
         return self.writes.silentBytes >= self.options.recordBytesMax ? .overloaded : nil
-    }
-
-    /// The longest value that every node accepts.
-    private var valueBytesMax: Int {
-        self.hasAdopted(.largeValues)
-            ? self.options.valueBytesMax : min(self.options.valueBytesMax, StringJournal.bytesMax(in: self.diskFormat))
     }
 
     /// Returns the reason why `put` cannot start or continue a journal, or nil if it can.

@@ -260,9 +260,8 @@ extension Node {
         }
         guard let siblings = try? Siblings(encoded: record) else { return .failed(.corrupt) }
         var shown =
-            if !latestOnly { siblings.hidingExpired(at: wall) } else if self.hasAdopted(.merging) {
-                siblings.merged(at: wall, hiddenNumbers: readOptions.knowsJournals)
-            } else { siblings.showingLatest(at: wall) }
+            latestOnly
+            ? siblings.merged(at: wall, hiddenNumbers: readOptions.knowsJournals) : siblings.hidingExpired(at: wall)
         if shown.versions.isEmpty {
             return .notFound(context: shown.context == .ofAbsence ? VersionVector() : shown.context)
         }

@@ -10,7 +10,7 @@ package import NIOCore
 extension Node {
     /// Whether the siblings in `bucket` are merged by the rules of `Heads` when they are read.
     package mutating func mergesByRules(in bucket: ByteBuffer) -> Bool {
-        self.hasAdopted(.merging) && self.showsOne(in: bucket)
+        self.showsOne(in: bucket)
     }
 
     /// Whether `bucket` has `conflicts=lww`.

@@ -30,7 +30,6 @@ extension Node {
             self.counters.overloaded += 1
             return self.send(node, .replicated(tag: tag, .overloaded))
         }
-        self.adoptFormat(of: record)
         self.writes.recordBytes += record.readableBytes
         let work = self.diskTag(.fallback(.store(from: node, tag: tag, target: target, bytes: record.readableBytes)))
         let hint = HintRequest.keep(target: target, name, record: record, at: self.now.wall)

@@ -8,7 +8,7 @@ extension Node {
     /// The size limits of the collections in a bucket. Two large siblings would not fit into one network frame, so
     /// large collections are allowed only where writes leave no siblings.
     package mutating func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits {
-        let allowsLarge = self.hasAdopted(.largeValues) && !self.isLinked && self.usesBallots(in: bucket)
+        let allowsLarge = !self.isLinked && self.usesBallots(in: bucket)
         return allowsLarge ? self.options.strictCollectionLimits : self.options.strictCollectionLimits.withoutLarge
     }
 

@@ -81,7 +81,7 @@ extension Node {
         case .ring(let ring): return expectsMembers && ring != .report
         case .inquire(let inquiry): return expectsMembers && inquiry.topic == .changes
         case .explain, .repair, .access(.setMode): return expectsMembers
-        case .status, .locate, .repairCounts, .repairCancel, .bucketList, .bucketShow, .bucketSet, .compare, .cut,
+        case .status, .locate, .repairCounts, .repairCancel, .bucketList, .bucketShow, .bucketSet, .cut,
             .access,
             .transact, .operate, .login:
             return false

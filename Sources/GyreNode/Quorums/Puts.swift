@@ -18,7 +18,6 @@ extension Node {
         let place = admission.localIndex
         let hintTarget = admission.replicas.target(at: place)
         let (id, name) = (write.id, write.name)
-        if !self.hasAdopted(.valueFiles), request.valueBytes > ObjectRecord.largeBytes { self.tryToAdopt(.valueFiles) }
         guard let update = self.update(for: write, asFallbackFor: hintTarget, admission) else {
             self.counters.overloaded += 1
             return self.answer(admission.target, .failed(.overloaded))
@@ -105,10 +104,8 @@ extension Node {
                 || put.metadata.isOfLongList(put.value))
             && put.metadata.shownFields.isEmpty
             && !put.metadata.isEnding && !put.metadata.isAppending
-            && Collection.Kind(put.metadata) != nil && self.tryToAdopt(.journals)
-        var metadata = beginsJournal ? self.metadata(ofWhole: put).appending(to: .start) : put.metadata
-        // Store a plain value if the sender has adopted the format for string journals but this node has not yet.
-        if !self.hasAdopted(.largeValues), put.metadata.appendsTo == .start { metadata = metadata.withoutAppending }
+            && Collection.Kind(put.metadata) != nil
+        let metadata = beginsJournal ? self.metadata(ofWhole: put).appending(to: .start) : put.metadata
         let version = Version(
             dot: dot, time: put.time ?? self.clocks.cluster.date(at: self.now), expiry: expiry, metadata: metadata,
             value: put.value)

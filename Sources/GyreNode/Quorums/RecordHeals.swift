@@ -59,7 +59,7 @@ extension Node {
         let tag = self.heals.insert(heal)
         for slot in waiting {
             let node = owners.node(at: slot)
-            if isStrict, self.membership.record(of: node)?.format ?? .unversioned >= .gaps {
+            if isStrict {
                 self.send(node, .repair(.askGaps(tag: tag, first: name.token, last: name.token)))
             } else {
                 self.send(node, .fetch(tag: tag, name: name, whole: true))
@@ -117,7 +117,6 @@ extension Node {
         let work = self.diskTag(.heal(heal.name))
         guard !heal.merged.isEmpty else { return self.store(.remove(work, [(heal.name, nil)])) }
         let record = heal.merged.encoded
-        self.adoptFormat(of: record)
         self.store(.heal(work, heal.name, record: record))
     }
 

@@ -7,14 +7,8 @@ extension Node {
     /// Asks `node` on behalf of a client.
     mutating func relay(_ request: AdminRequest, to node: NodeID, _ target: ReplyTarget, timeout: TimeSpan) {
         guard node != self.me else { return self.onRequest(.admin(request), target, timeout: timeout) }
-        guard let record = self.membership.record(of: node), self.isReachable(node), target.mayForward else {
+        guard self.isReachable(node), target.mayForward else {
             return self.answer(target, .failed(.unavailable(needed: 1, got: 0)))
-        }
-        if case .inquire = request, record.format < .inquiries {
-            let reason =
-                "\(record.name) runs version \(record.softwareVersion), which does not support this request; "
-                + "upgrade it to 0.7.0 or later"
-            return self.answer(target, .failed(.badRequest(reason)))
         }
         self.pass(.admin(.relay(node, request)), to: node, target, timeout: timeout)
     }

@@ -222,7 +222,7 @@ extension Node {
             guard partition < self.options.partitionCount, self.rank(in: partition) != nil,
                 !self.isIncomplete(partition)
             else { return self.say(node, .exchanged(tag: tag, step: step, .overloaded)) }
-            self.exchanges.respond(to: question, of: partition, .node(node, tag: tag, step: step), &self)
+            self.exchanges.respond(to: question, of: partition, ExchangeAsker(node: node, tag: tag, step: step), &self)
         case .records, .objects, .merge, .suspect: self.counters.malformedMessages += 1
         }
     }

@@ -49,28 +49,21 @@ extension Node {
     ///
     /// The fills reach the disk in the same write as the links.
     mutating func learnLinks(_ records: [RegionRecord], isEmpty: Bool = false) {
-        if self.hasAdopted(.regionReplay) {
-            let stage: FirstFill.Stage = isEmpty && !self.isLinked ? .runningFromEmpty : .running
-            let state = self.regions
-            let added = records.filter { !$0.isRemoved && $0.region != state.name && state.staged[$0.name] == nil }
-            _ = state.fills.merge(added.map { FirstFill(source: $0.name, stage: stage) })
-        }
+        let stage: FirstFill.Stage = isEmpty && !self.isLinked ? .runningFromEmpty : .running
+        let state = self.regions
+        let added = records.filter { !$0.isRemoved && $0.region != state.name && state.staged[$0.name] == nil }
+        _ = state.fills.merge(added.map { FirstFill(source: $0.name, stage: stage) })
         self.learn(records)
     }
 
     /// Another member has sent its fills.
     mutating func onFills(_ fills: [FirstFill]) {
         guard self.regions.fills.merge(fills) else { return }
-        // The sender has adopted the format, so this node may do so too.
-        self.adoptAutomaticFormats()
         self.keepRegions()
     }
 
-    /// The fills to store and send; empty until this node has adopted a format that supports them.
-    var writableFills: [FirstFill] { self.hasAdopted(.regionReplay) ? self.regions.fills.entries : [] }
-
     mutating func tellFills(to member: NodeID) {
-        let fills = self.writableFills
+        let fills = self.regions.fills.entries
         if !fills.isEmpty { self.send(member, .region(.fills(fills))) }
     }
 

@@ -11,9 +11,8 @@ package final class Arrival {
     let records: [NamedRecord]
     /// For each index in the batch, the change to report to clients when its merge ends.
     var changes: [Int: Change] = [:]
-    /// The indexes of the records that must be merged as they are, without a replay (`Replaying.swift`); nil if the
-    /// sender allows no replay at all.
-    var exactPlaces: Set<UInt64>?
+    /// The indexes of the records that must be merged as they are, without a replay (`Replaying.swift`).
+    var exactPlaces: Set<UInt64> = []
     /// The indexes of the records whose merge may have left siblings that a replay could combine into one journal.
     var placesToJoin: Set<Int> = []
     /// The journal tails in `unmerged` that depend on writes which this region does not have.

@@ -96,9 +96,7 @@ extension Node {
     /// too.
     mutating func unlinkOwnRegion(_ cause: RemovalCause) {
         guard var own = self.regions.own else { return }
-        // Members that run an older version cannot decode the other causes.
-        own.removal = self.hasAdopted(.clusterIdentity) ? cause : .removed
-        if own.removal != cause { self.event(.region(own.region, cause.text(for: own.region))) }
+        own.removal = cause
         self.learn([own])
     }
 }

@@ -80,29 +80,24 @@ extension Node {
                 seeds: members.prefix(RegionRecord.seedsMax).map(\.asRemoteMember.address))
     }
 
-    private func hello(over connection: RemoteConnection, invites: String = "", isNewLink: Bool = false) -> LinkHello {
+    private func hello(over connection: RemoteConnection, invites: String = "") -> LinkHello {
         let own = self.localRecord
         let access = self.access.spread.table.linkAccess
-        // Require a format that has the conflict check, because an older version would accept a new link without it.
-        let needed = isNewLink && self.checksNewLinks ? max(self.diskFormat, .clusterIdentity) : self.diskFormat
         return LinkHello(
             node: self.me, region: own.name,
             table: self.regions.staged.records + (self.regions.own == nil ? [own] : []),
             invites: invites, partitions: UInt64(self.options.partitionCount),
             format: UInt64(self.membership.me.format.rawValue),
-            diskFormat: UInt64(needed.rawValue), access: access.text,
+            diskFormat: UInt64(self.diskFormat.rawValue), access: access.text,
             incarnations: self.regions.incarnations, tieBreaker: connection.tieBreaker)
     }
-
-    /// False only when the simulator emulates an older version.
-    private var checksNewLinks: Bool { self.membership.me.format >= .clusterIdentity }
 
     mutating func greet(_ connection: RemoteConnection) {
         let change = self.regions.invitation?.change
         let isInvited = change?.seeds.contains { $0 == connection.dialled?.description } ?? false
         let invites = isInvited ? change?.region ?? "" : ""
         let hello = self.hello(
-            over: connection, invites: invites, isNewLink: isInvited && !self.isLinked(with: invites))
+            over: connection, invites: invites)
         self.say(.region(.hello(hello)), over: connection)
     }
 
@@ -166,9 +161,6 @@ extension Node {
 
     private func objection(toAccessOf hello: LinkHello) -> String? {
         let isNewLink = !hello.invites.isEmpty
-        // An older version does not report its `--auth`. Keep its existing links, or every rolling upgrade would cut
-        // them.
-        guard isNewLink || hello.format >= FormatVersion.safeguards.rawValue else { return nil }
         let own = self.access.spread.table.linkAccess
         let region = hello.regionName
         guard let theirs = LinkAccess(text: hello.access) else {
@@ -184,7 +176,7 @@ extension Node {
     private mutating func onInvitation(_ hello: LinkHello, over connection: RemoteConnection) {
         let state = self.regions
         let isNewLink = state[hello.region] == nil
-        let own = self.hello(over: connection, invites: hello.invites, isNewLink: isNewLink)
+        let own = self.hello(over: connection, invites: hello.invites)
         guard connection.dialled == nil else {
             self.close(connection)
             guard let invitation = state.invitation, invitation.change.region == hello.invites,
@@ -199,7 +191,7 @@ extension Node {
         if isNewLink { connection.requestingRegion = hello.regionName }
         var reason = own.difference(from: hello) ?? own.objection(toJoining: hello) ?? self.objection(toAccessOf: hello)
         if reason == nil {
-            reason = self.objectionToLinks ?? self.refusalOfRegions ?? self.copyObjection(to: hello)?.reason
+            reason = self.objectionToLinks ?? self.copyObjection(to: hello)?.reason
         }
         if self.isNoMember || self.isOut || self.ringChange.state.version == 0 {
             reason = "the remote node is not a member of a cluster, or its cluster is still forming"
@@ -211,7 +203,7 @@ extension Node {
                 : "the remote node is in region \(state.name)"
         }
         if let reason { return self.refuse(connection, reason) }
-        if isNewLink, self.checksNewLinks, !self.isChecked(connection) { return }
+        if isNewLink, !self.isChecked(connection) { return }
         self.endLinkRequest(over: connection, as: .accepted)
         self.learnLinks(own.table + hello.table, isEmpty: connection.survey?.isEmpty ?? false)
         self.say(.region(.hello(self.hello(over: connection, invites: hello.invites))), over: connection)
@@ -227,7 +219,7 @@ extension Node {
 
 extension LinkHello {
     /// The name of the sender's region, for messages.
-    fileprivate var regionName: String {
+    var regionName: String {
         let name = self.table.first { $0.name == self.region }?.region ?? ""
         return name.isEmpty ? "(unknown)" : name
     }
@@ -242,12 +234,7 @@ extension LinkHello {
                 "region \(self.regionName) has \(self.partitions) partitions, "
                 + "but region \(other.regionName) has \(other.partitions); linked regions need the same number"
         }
-        let needed = max(self.diskFormat, other.diskFormat)
-        let older = self.format < other.format ? self : other
-        guard older.format < needed else { return nil }
-        return
-            "the link requires format \(needed), but region \(older.regionName) supports only format "
-            + "\(older.format); upgrade region \(older.regionName)"
+        return self.formatConflict(with: other)
     }
 
     fileprivate func objection(toJoining other: LinkHello) -> String? {

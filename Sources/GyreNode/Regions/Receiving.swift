@@ -9,7 +9,7 @@ import NIOCore
 /// owners like a put. It needs no dot and no lock.
 extension Node {
     mutating func receive(
-        _ records: [NamedRecord], _ tag: UInt64, exact: Set<UInt64>? = nil, over connection: RemoteConnection
+        _ records: [NamedRecord], _ tag: UInt64, exact: Set<UInt64>, over connection: RemoteConnection
     ) {
         let state = self.regions
         guard state.inbox.hasRoom, !records.isEmpty else {
@@ -58,7 +58,7 @@ extension Node {
 
     private mutating func admits(_ item: Inbox.Item) -> Bool {
         !self.isNoMember && !self.isForeign(item.record.name.token)
-            && self.regions.connections[item.arrival.connection] != nil && self.mayAdoptFormat(of: item.record.record)
+            && self.regions.connections[item.arrival.connection] != nil
     }
 
     mutating func onMerged(_ arrival: Arrival, _ place: Int, _ outcome: StorageOutcome) {

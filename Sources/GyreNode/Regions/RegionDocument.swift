@@ -78,7 +78,7 @@ struct RegionDocument: Field, Equatable {
     /// How much longer the log is kept for feed readers, in 24ths of `RegionOptions.watchSpan`.
     var watchedFor: UInt64 = 0
     var notes: [RegionNote] = []
-    /// Stored since `FormatVersion.regionReplay`, and omitted if empty.
+    /// Omitted from the encoding if empty.
     var fills: [FirstFill] = []
 
     func encode(into writer: inout ByteWriter) {

@@ -69,7 +69,7 @@ extension Node {
                 objection: removal.sampleCount >= 2
                     ? "has writes that are not yet replicated. Stop writing to it and run 'gyre region wait'"
                     : "some of its nodes have not reported their unreplicated writes. "
-                        + "Start, connect or upgrade those nodes"
+                        + "Start or connect those nodes"
             )
         }
         guard now >= removal.askAt else { return }

@@ -33,21 +33,11 @@ extension Node {
     /// Whether `node` is a reachable member, or a connected node of another region.
     func canTell(_ node: NodeID) -> Bool { self.isReachable(node) || self.regions.connection(to: node) != nil }
 
-    /// Why regions and the change feed cannot be used yet; nil if they can.
-    var refusalOfRegions: String? {
-        guard !self.hasAdopted(.regions) else { return nil }
-        return self.objectionOfHold(to: .regions)
-            ?? "regions and the change feed are not available until all nodes have been up at the same time "
-            + "with version 0.10.0 or later"
-    }
-
     mutating func onRegionInquiry(_ inquiry: Inquiry, _ target: ReplyTarget, timeout: TimeSpan) {
         if self.isNoMember { return self.answer(target, .failed(.notMember)) }
         // Time out early, so that the client receives the reason before its own timeout.
         let deadline = self.now.instant.advanced(by: min(timeout, self.options.timeoutMost) / 10 * 9)
         if inquiry.topic == .regionBarrier { return self.beginBarrier(target, until: deadline) }
-        self.adoptAutomaticFormats()
-        if let reason = self.refusalOfRegions { return self.answer(target, .failed(.badRequest(reason))) }
         do {
             if inquiry.topic == .changes {
                 self.beginFeed(try FeedRequest(fieldBytes: inquiry.body), target, until: deadline)
@@ -75,7 +65,7 @@ extension Node {
         case .fills(let fills): self.onFills(fills)
         case .readLog(let tag, let request): self.readLog(FeedQuestion(asker: node, tag: tag, request: request))
         case .logRead(let tag, let place, let names): self.onLogRead(tag, place, names)
-        case .hello, .refused, .view, .ping, .pong, .records, .merged, .copyRefused, .check, .askBacklog, .backlog,
+        case .hello, .refused, .view, .ping, .pong, .merged, .copyRefused, .check, .askBacklog, .backlog,
             .changes, .mergedWithGaps:
             self.counters.malformedMessages += 1
         }
@@ -162,10 +152,8 @@ extension Node {
         let document = RegionDocument(
             name: state.name, table: state.staged.records, incarnations: state.incarnations, losses: state.losses,
             watchedFor: self.watchedParts,
-            notes: state.remotes.map(\.note), fills: self.writableFills)
+            notes: state.remotes.map(\.note), fills: state.fills.entries)
         guard document != state.kept else { return }
-        let format: FormatVersion = state.removal ?? .removed > .removed ? .clusterIdentity : .regions
-        self.adopt(format)
         let tag = self.diskTag(.region(.kept(document)))
         state.keeping = tag.rawValue
         self.store(.keep(tag, document: .regions, document.fieldBytes))

@@ -189,7 +189,6 @@ extension Node {
         _ message: RegionMessage, from hello: LinkHello, of remote: RemoteRegion, over connection: RemoteConnection
     ) {
         switch message {
-        case .records(let tag, let records): self.receive(records, tag, over: connection)
         case .changes(let tag, let records, let exact): self.receive(records, tag, exact: Set(exact), over: connection)
         case .merged(let tag, let rest): self.onAcknowledged(tag, but: rest, over: connection, by: remote)
         case .mergedWithGaps(let tag, let rest, let gaps):

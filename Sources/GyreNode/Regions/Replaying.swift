@@ -47,8 +47,8 @@ extension Node {
     /// writes it.
     private mutating func allowsReplay(_ item: Inbox.Item) -> Bool {
         let bucket = item.record.name.bucket
-        guard item.arrival.exactPlaces?.contains(UInt64(item.place)) == false else { return false }
-        return self.hasAdopted(.regionReplay) && self.mergesByRules(in: bucket)
+        guard !item.arrival.exactPlaces.contains(UInt64(item.place)) else { return false }
+        return self.mergesByRules(in: bucket)
             && self.buckets.table.properties(of: bucket)?.home == nil
     }
 

@@ -217,10 +217,7 @@ extension Node {
     private mutating func sendBatch(over connection: RemoteConnection, to remote: RemoteRegion) {
         let tag = self.regions.nextTag()
         let records = connection.batch.takeRecords()
-        let message: RegionMessage =
-            self.hasAdopted(.regionReplay)
-            ? .changes(tag: tag, records, exact: connection.batch.exactPlaces) : .records(tag: tag, records)
-        self.say(.region(message), over: connection)
+        self.say(.region(.changes(tag: tag, records, exact: connection.batch.exactPlaces)), over: connection)
         remote.figures.sentBytes += UInt64(connection.batch.bytes)
         connection.sent[tag] = connection.batch
         connection.batch = Batch()

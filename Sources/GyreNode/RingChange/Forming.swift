@@ -93,9 +93,7 @@ extension Node {
         guard self.ringChange.isConfirmed, let rank = self.rank(among: forming),
             self.hasWaited(for: forming, rank, least: delay), self.membership.includesRequiredSeeds(forming.map(\.node))
         else { return }
-        // If a founder runs an older version, the cluster gets its ID later, as in an upgrade.
-        let readsIDs = self.allMembersRead(.clusterIdentity)
-        let id = state.nextClusterID ?? (readsIDs ? ClusterID(drawing: &random) : nil)
+        let id = state.nextClusterID ?? ClusterID(drawing: &random)
         let proposal = RingState(version: 0, base: [], next: forming, nextClusterID: id)
         if state.next != nil { return self.learn(proposal, isOwn: true) }
         self.visit(.foundingProposed)

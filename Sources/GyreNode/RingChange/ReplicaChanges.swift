@@ -22,13 +22,11 @@ extension Node {
             silent: self.baseOwners.map(\.node).filter { !self.isReachable($0) })
     }
 
-    /// Proposes `count` as the new N once no member can roll back to a version that does not support such changes.
-    /// Answers when the proposal is on disk.
+    /// Proposes `count` as the new N. Answers when the proposal is on disk.
     mutating func changeReplicas(to count: Int, _ target: ReplyTarget, timeout: TimeSpan) {
         if self.isNoMember { return self.answer(target, .failed(.notMember)) }
         let state = self.ringChange.state
         if self.change(toReplicas: count, of: state).isGranted { return self.answer(target, .ring(self.ringReport())) }
-        if let reason = self.objectionOfHold(to: .replicas) { return self.answer(target, .failed(.badRequest(reason))) }
         let request = ClientRequest.admin(.ring(.replicas(count)))
         guard self.rank(among: self.baseOwners) != nil else {
             // Forward to an owner, because only an owner can be sure that no later ring version has been decided.
@@ -40,12 +38,12 @@ extension Node {
         guard self.early.count < EarlyRequest.countMax else { return self.answer(target, .failed(.overloaded)) }
         let deadline = self.now.instant.advanced(by: min(timeout, self.options.timeoutMost))
         self.early.append(EarlyRequest(target: target, request: request, trace: nil, deadline: deadline))
-        guard self.ringChange.staged == state, self.tryToAdopt(.replicas) else { return }
+        guard self.ringChange.staged == state else { return }
         var proposal = state
         proposal.keep(replicas: self.options.quorum.replicas)
         proposal.propose(
             self.wantedOwners ?? self.baseOwners, replicas: count,
-            isCancelable: self.allMembersHaveAdopted(.ringCancellation))
+            isCancelable: true)
         self.visit(.changeProposed)
         self.keepRing(proposal)
     }

@@ -196,7 +196,6 @@ extension Node {
     /// Stores a state. With `isNews`, it is then sent to all connected peers.
     mutating func keepRing(_ state: RingState, isNews: Bool = true) {
         self.adoptClusterID(of: state)
-        self.adopt(state.format)
         self.ringChange.staged = state
         self.ringChange.keepsInFlight += 1
         let tag = self.diskTag(.ring(.kept(state, isNews: isNews)))
@@ -359,7 +358,7 @@ extension Node {
         // With a thousand members, this check is too expensive to run on every tick.
         guard self.now.instant >= self.ringChange.lookAt else { return }
         self.ringChange.lookAt = self.now.instant.advanced(by: self.options.ringChange.lookInterval)
-        let needsID = state.clusterID == nil && self.knowsAllOwners && self.tryToAdopt(.clusterIdentity)
+        let needsID = state.clusterID == nil && self.knowsAllOwners
         // A cluster that predates cluster IDs gets one through a change that keeps its owners.
         guard state.next == nil, let wanted = self.wantedOwners ?? (needsID ? state.base : nil) else {
             self.ringChange.pendingOwners = []
@@ -369,7 +368,7 @@ extension Node {
         var proposal = state
         proposal.propose(
             wanted, clusterID: needsID ? self.clusterID ?? ClusterID(drawing: &random) : nil,
-            isCancelable: self.allMembersHaveAdopted(.ringCancellation))
+            isCancelable: true)
         self.visit(.changeProposed)
         self.keepRing(proposal)
     }

@@ -117,19 +117,9 @@ struct GossipedTable<Table: GossipedRecords> {
 extension Node {
     /// Returns the reason why `table` cannot take a record with a new name, or nil if it can. `subject` is the plural
     /// name of its records.
-    ///
-    /// The format is adopted only when the table is stored, so a change that is refused leaves a rollback possible.
     func objectionToNewName<Record>(in table: RecordBatch<Record>, of subject: String) -> String? {
-        guard table.assignsOrigins else { return nil }
-        guard table.forgotten.rangeCount < RecordBatch<Record>.rangesMax else {
-            return "the history of removed \(subject) is full; reuse a name, or restore a backup into a new cluster"
-        }
-        guard !self.mayAdopt(.recordOrigins) else { return nil }
-        let advice =
-            self.objectionOfHold(to: .recordOrigins)
-            ?? "a newer data format lifts this limit once all nodes in all regions are upgraded and running"
-        return "the limit of \(RecordBatch<Record>.permanentMax) \(subject), including removed ones, has been reached; "
-            + advice
+        guard table.assignsOrigins, table.forgotten.rangeCount >= RecordBatch<Record>.rangesMax else { return nil }
+        return "the history of removed \(subject) is full; reuse a name, or restore a backup into a new cluster"
     }
 
     /// A random reachable peer.

@@ -13,7 +13,6 @@ package import NIOCore
 extension Node {
     /// The buckets that would be less strict after `request`. It must be refused if one of them has a large collection.
     package mutating func bucketsWeakened(by request: AdminRequest) -> [ByteBuffer] {
-        guard self.hasAdopted(.largeValues) else { return [] }
         switch request {
         case .bucketSet(let name, let changes):
             // An invalid change is rejected elsewhere, with a more specific error.
@@ -60,7 +59,7 @@ extension Node {
     ///
     /// This still applies while a node joins, so that a collection that became large just before the join is covered.
     mutating func keepLargeCollectionsStrict() {
-        guard !self.isRedisStrict, self.hasAdopted(.largeValues), !self.isLinked,
+        guard !self.isRedisStrict, !self.isLinked,
             self.ring.members.count <= self.quorums.read.replicas
         else { return }
         let keys = self.storedLargeCollections()
@@ -91,7 +90,7 @@ extension Node {
         case .hasSiblings: return .siblings
         case .hasSmallQuorum: return .smallQuorum
         case .hasFallbacks: return dependsOnSetting ? .strictRedisOff : .sloppy
-        case .inForce, .awaitsUpgrade, .awaitsRing, .awaitsNodes, .awaitsHints, .awaitsRepair: return nil
+        case .inForce, .awaitsRing, .awaitsNodes, .awaitsHints, .awaitsRepair: return nil
         }
     }
 

@@ -73,6 +73,7 @@ extension Node {
         if self.allowsFallbacks(in: bucket), !self.hasOnlyOwners || !BucketName.isRedisDatabase(bucket) {
             return .hasFallbacks
         }
-        return self.hasAdopted(.ballots) || self.ring.members.isEmpty ? .awaitsRing : .awaitsUpgrade
+        // The cluster has no ID yet, and gets one through a ring change.
+        return .awaitsRing
     }
 }

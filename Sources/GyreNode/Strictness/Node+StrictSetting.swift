@@ -10,10 +10,9 @@ extension Node {
     /// Whether Redis databases default to `sloppy=off`.
     package var isRedisStrict: Bool { self.strictness.isRedisStrict }
 
-    /// Whether this node may write strictness records. It must be a member, and no member may be able to roll back to a
-    /// version that ignores them.
+    /// Whether this node may write strictness records. It must be a member of a cluster that has an ID.
     var storesStrictness: Bool {
-        mutating get { self.hasAdopted(.ballots) && self.clusterID != nil && !self.isNoMember }
+        mutating get { self.clusterID != nil && !self.isNoMember }
     }
 
     /// Changes the setting for the whole cluster, and answers when the local disk has it.
@@ -21,7 +20,7 @@ extension Node {
         guard !self.isNoMember else { return self.answer(target, .failed(.notMember)) }
         guard self.storesStrictness else {
             let reason =
-                "cannot change strict-redis until all nodes have been upgraded and are running; check 'gyre status'"
+                "cannot change strict-redis until the cluster has an ID; start or remove the nodes that are down"
             return self.answer(target, .failed(.badRequest(reason)))
         }
         guard self.inFlight < self.options.inFlightMax else {
@@ -61,7 +60,6 @@ extension Node {
 
     private mutating func keepStrictness(replyingTo target: ReplyTarget) {
         guard let cluster = self.clusterID else { preconditionFailure("strictness records need a cluster ID") }
-        self.adopt(.ballots)
         let tag = self.diskTag(.strictness(target))
         self.store(.keep(tag, document: .strictness, self.strictness.document(of: cluster)))
         self.strictness.switchover.wake()

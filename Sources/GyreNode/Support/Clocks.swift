@@ -27,7 +27,7 @@ extension Node {
         if self.clocks.probes[node] != nil { self.probeClock(of: node) }
     }
 
-    /// Notes the first message from a new peer. It is a clock report, unless the peer uses an older protocol version.
+    /// Notes the first message from a new peer. Its clock report precedes all others.
     mutating func noteHeard(_ node: NodeID) {
         guard let index = self.peers.unheard.firstIndex(of: node) else { return }
         self.peers.unheard.remove(at: index)
@@ -36,8 +36,7 @@ extension Node {
 
     /// Handles a peer's clock report.
     mutating func onClocks(of node: NodeID, wall: WallTime, hybrid: HybridTime, others: [ClockReading]) {
-        let format = self.membership.record(of: node)?.format ?? .previous
-        var delay: ClusterClock.Delay = format >= .openPromises ? .unknown : .unmeasurable
+        var delay = ClusterClock.Delay.unknown
         if !self.clocks.cluster.hasReading(of: node) {
             delay = .atMost(self.now.instant.since(self.clocks.handshakes[node] ?? self.now.instant))
         }

@@ -28,8 +28,6 @@ package struct ClusterClock: Sendable {
         case atMost(TimeSpan)
         /// The report was not requested.
         case unknown
-        /// The report was not requested, and its sender runs a version that does not answer probes.
-        case unmeasurable
     }
 
     /// What is known of one machine's wall clock.
@@ -46,8 +44,6 @@ package struct ClusterClock: Sendable {
         var isConnected = true
         /// Whether the clock is currently reported to the operator as wrong.
         var isOff = false
-        /// Whether the last report set the reading back by a second or more, but may only have been delayed.
-        var isInDoubt = false
     }
 
     /// The offset of one node's clock from the cluster time.
@@ -187,7 +183,6 @@ package struct ClusterClock: Sendable {
         let origin = Self.adjusted(self.readings[index].origin, toward: reported, delay: delay)
         var needsProbe = origin - reported > Self.lagMax
         self.readings[index].origin = origin
-        self.readings[index].isInDoubt = delay == .unmeasurable && -jump >= Self.differenceMax
         self.readings[index].isConnected = true
         // If the report may be late and needs a probe, keep the old `reportedAt`, so peers do not take it as recent.
         if !needsProbe || delay != .unknown { self.readings[index].reportedAt = Self.uptime(at: now) }
@@ -205,8 +200,7 @@ package struct ClusterClock: Sendable {
     private static func adjusted(_ known: Int64, toward reported: Int64, delay: Delay) -> Int64 {
         switch delay {
         case .atMost(let span): max(reported, min(known, reported + span.wholeMilliseconds))
-        case .unmeasurable where known - reported >= Self.differenceMax: reported
-        case .unknown, .unmeasurable: max(reported, known - 1)
+        case .unknown: max(reported, known - 1)
         }
     }
 
@@ -291,7 +285,7 @@ package struct ClusterClock: Sendable {
             let ahead = self.readings[index].origin - self.dating
             // The warning clears at half the limit, so that a clock near the limit is not reported repeatedly.
             let isOff = abs(ahead) > (self.readings[index].isOff ? Self.differenceMax / 2 : Self.differenceMax)
-            guard isOff != self.readings[index].isOff, !(isOff && self.readings[index].isInDoubt) else { continue }
+            guard isOff != self.readings[index].isOff else { continue }
             self.readings[index].isOff = isOff
             news.append(Difference(node: self.readings[index].node, milliseconds: isOff ? ahead : nil))
         }

@@ -1,9 +1,27 @@
 import GyreBase
 import GyreMembership
 import GyreMessages
+import GyreRing
 
 /// Connects the node to its `Membership` state machine.
 extension Node {
+    /// The members, except those that were removed or that failed before they had received the cluster ID.
+    ///
+    /// Such a node stores no data and serves no client. If it returns, it joins as a new node does.
+    var joinedMembers: [MemberRecord] {
+        self.membership.members.filter { record in
+            let hasNeverJoined =
+                record.liveness == .dead && self.ringState.clusterID != nil && !record.hasClusterID
+                && !self.ringState.participants.contains(record.node)
+            return record.state != .removed && !hasNeverJoined
+        }
+    }
+
+    /// Whether this node has the member record of every owner.
+    var knowsAllOwners: Bool {
+        self.isFormed && self.ring.members.allSatisfy { self.membership.record(of: $0.node) != nil }
+    }
+
     /// Runs `body` on the membership state machine, and applies the resulting effects to the node.
     mutating func withMembership(_ body: (inout Membership, Instant, inout [MembershipEffect]) -> Void) {
         self.membershipEffects.removeAll(keepingCapacity: true)
@@ -30,9 +48,9 @@ extension Node {
                 haveRecordsChanged = true
                 self.effects.append(.persist(self.membership.members))
             case .duplicateIdentity(let address): self.event(.duplicateIdentity(address))
-            case .keepFormat(let format):
-                self.diskFormat = format
-                self.effects.append(.keepFormat(format))
+            case .keepFormat(let isCurrent):
+                self.hasAdoptedCurrent = isCurrent
+                self.effects.append(.keepFormat(isCurrent: isCurrent))
             case .diskIsBehind:
                 self.peers.isDiskBehind = true
                 self.regions.standing.isDiskBehind = true

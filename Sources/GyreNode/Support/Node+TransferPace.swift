@@ -9,7 +9,6 @@ extension Node {
         let percent = UInt64(self.options.pace)
         pace.keysAlone = UInt64(clamping: options.fetchRate) * percent / 100
         pace.keysShared = UInt64(clamping: options.fetchRateOfSeveral) * percent / 100
-        pace.isPerNode = true
         pace.bytes = UInt64(clamping: self.options.exchange.bytesPerSecond) * percent / 100
         // Each handover takes one step per tick.
         let ticks = TimeSpan.seconds(1).nanoseconds / max(1, self.options.tickInterval.nanoseconds)

@@ -19,7 +19,7 @@ extension Node {
     /// Whether this node's vote and that of either other holder are enough both to prepare and to decide the
     /// transaction.
     func mayCombineCommit(of coordination: Coordination) -> Bool {
-        guard self.hasAdopted(.fastCommits), coordination.holders.count == 3, coordination.passed.isEmpty else {
+        guard coordination.holders.count == 3, coordination.passed.isEmpty else {
             return false
         }
         // All records must use this node's dots, so that no other holder is indispensable for the commit.

@@ -24,7 +24,7 @@ extension Node {
     /// Whether this read of a strict key may ask only one holder.
     mutating func mayDeferValidation(ofKeyAt place: Int, in coordination: Coordination, reads: Int) -> Bool {
         let key = coordination.keys[place]
-        guard coordination.defersValidation, self.hasAdopted(.fastCommits) else { return false }
+        guard coordination.defersValidation else { return false }
         // Not during a ring change, when a new owner may lack the record, nor if R exceeds the majority that votes.
         guard key.replicas.lists == nil, reads <= key.quorums.read.majority else { return false }
         guard key.read == nil else { return key.deferredRead != nil }

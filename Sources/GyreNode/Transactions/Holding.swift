@@ -165,7 +165,6 @@ extension Node {
             self.hasRoom(for: records, need: need), self.disk.fits(transaction: records),
             records.allSatisfy({ self.locks.grants.holder(of: $0.name) === part })
         else { return self.refuse(part) }
-        for one in records { self.adoptFormat(of: one.record) }
         part.phase = .checking
         part.parties = parties
         part.since = self.now.instant

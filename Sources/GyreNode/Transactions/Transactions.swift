@@ -14,7 +14,6 @@ extension Node {
     /// Whether a transaction on these keys either commits atomically or is refused. If not, the caller must write the
     /// keys one by one.
     package mutating func commitsAtomically(_ names: [ObjectName]) -> Bool {
-        guard self.expectsToAdopt(.transactions) else { return false }
         if self.otherRing == nil, self.ring.members.allSatisfy({ self.isReachable($0.node) }) { return true }
         if names.contains(where: { self.usesBallots(in: $0.bucket) }) { return true }
         var hasMajorities = true
@@ -31,11 +30,6 @@ extension Node {
         return hasMajorities
     }
 
-    /// Whether transactions may begin. It is enough that this node has adopted their format: it then refuses older
-    /// peers, and each holder adopts the format before it prepares. A new member that fails before it has adopted the
-    /// format therefore does not disable transactions.
-    private var allowsTransactions: Bool { self.transactions.hasMetOwners && self.hasAdopted(.transactions) }
-
     /// Updates `hasMetOwners`. Transactions wait until this node has known the member records of all owners.
     mutating func noteMetOwners() {
         if !self.transactions.hasMetOwners { self.transactions.hasMetOwners = self.knowsAllOwners }
@@ -51,8 +45,6 @@ extension Node {
         switch request {
         case .begin(let id, let names, let defersValidation):
             self.noteMetOwners()
-            self.adoptAutomaticFormats()
-            let hasWaited = deadline != nil
             let deadline = deadline ?? self.now.instant.advanced(by: Self.earlyMost)
             let mayAwaitOwners = deadline.since(self.now.instant) + Self.waitMost > Self.earlyMost
             if self.isNoMember && !self.isForming || self.now.instant >= deadline {
@@ -62,12 +54,10 @@ extension Node {
                 self.answer(target, .failed(.overloaded))
             } else if mayAwaitOwners, !self.isNoMember, self.needsConnections(toLock: names) {
                 self.transactions.early.append((request, target, deadline))
-            } else if self.allowsTransactions {
+            } else if self.transactions.hasMetOwners {
                 self.beginTransaction(id, names, defersValidation: defersValidation, target)
-            } else if self.expectsToAdopt(.transactions) || !hasWaited {
-                self.transactions.early.append((request, target, deadline))
             } else {
-                self.answer(target, .failed(.conflict))
+                self.transactions.early.append((request, target, deadline))
             }
         case .extend(let id, let names):
             if let coordination = self.takeUp(id, target) { self.lock(names, for: coordination, waits: false) }
@@ -212,7 +202,6 @@ extension Node {
     }
 
     mutating func log(_ record: TransactionRecord, of id: TransactionID) {
-        self.adopt(.transactions)
         self.transactions.log.changes.append((record.kind.key(of: id), record.value(of: id)))
     }
 
@@ -223,7 +212,7 @@ extension Node {
     /// Writes the log if its delay has passed. Cleanup is delayed so that it can share the next transaction's sync.
     private mutating func writeLogIfDue() {
         guard !self.transactions.log.isEmpty else { return }
-        guard self.hasAdopted(.fastCommits), !self.draining else { return self.writeLog() }
+        guard !self.draining else { return self.writeLog() }
         let dueAt = self.transactions.log.dueAt ?? self.now.instant.advanced(by: TransactionLog.cleanupDelay)
         self.transactions.log.dueAt = dueAt
         if self.now.instant >= dueAt { self.writeLog() }
@@ -278,8 +267,7 @@ extension Node {
             ($0.since, $0.id) < ($1.since, $1.id)
         }
         var figures = [
-            StatusReport.Counter(name: StatusReport.transactionsOpen, value: UInt64(open.count)),
-            StatusReport.Counter(name: StatusReport.transactionsOff, value: self.expectsToAdopt(.transactions) ? 0 : 1),
+            StatusReport.Counter(name: StatusReport.transactionsOpen, value: UInt64(open.count))
         ]
         for part in open.prefix(8) where self.now.instant.since(part.since) > .seconds(2) {
             guard let voters = part.parties.map({ self.voters(of: $0).nodes }) else { continue }

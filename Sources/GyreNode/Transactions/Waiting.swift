@@ -147,8 +147,8 @@ extension Node {
     mutating func answerAfterTransactions(_ question: Gate.Question, about tokens: ClosedRange<Token>) {
         let isStrict =
             switch question {
-            case .exchange(_, _, .node), .gaps: true
-            case .exchange, .list, .count: false
+            case .exchange, .gaps: true
+            case .list, .count: false
             }
         let parts = self.transactions.parts.values.filter { part in
             isStrict
@@ -157,9 +157,9 @@ extension Node {
         }
         let filling: FillingGate? =
             switch question {
-            case .exchange(.gatedRoot, _, .node), .gaps: self.gate(about: tokens)
-            case .exchange(_, _, .node(let node, _, _)): self.fillingGate(for: node, about: tokens)
-            case .exchange, .list, .count: nil
+            case .exchange(.gatedRoot, _, _), .gaps: self.gate(about: tokens)
+            case .exchange(_, _, let asker): self.fillingGate(for: asker.node, about: tokens)
+            case .list, .count: nil
             }
         guard !parts.isEmpty || filling != nil else { return self.answer(question, isLate: false) }
         guard self.inFlight < self.options.inFlightMax else { return self.answer(question, isLate: true) }
@@ -190,7 +190,7 @@ extension Node {
         case .gaps(let node, let tag, let partition): self.tellGaps(of: partition, to: node, tag: tag, isLate: isLate)
         case .count(let bucket, let target): self.countKeys(of: bucket, target)
         case .exchange(let question, let partition, let asker):
-            if isLate, case .node = asker { return self.exchanges.reply(to: asker, .overloaded, &self) }
+            if isLate { return self.exchanges.reply(to: asker, .overloaded, &self) }
             self.exchanges.respond(to: question, of: partition, asker, &self)
         }
     }

@@ -54,7 +54,6 @@ enum Dumps {
         guard ttl >= 0 else { throw ReplyError("ERR Invalid TTL value, must be >= 0") }
         let expiry = ttl == 0 ? nil : try Expiry.Form(unit: 1, isMoment: isMoment).expiry(arguments, 2, at: now)
         let value = try Self.value(arguments[3])
-        if case .collection(let members) = value, members.kind == .stream { try transaction.require(.streams) }
         if let expiry, transaction.key.isPast(expiry) {
             transaction.delete()
             return .ok

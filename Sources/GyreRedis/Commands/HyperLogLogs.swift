@@ -39,7 +39,6 @@ enum HyperLogLogs {
     }
 
     private static func store(_ all: HyperLogLog, in transaction: inout Transaction) throws {
-        try transaction.require(.streams)
         try transaction.key.extend(to: all)
         transaction.notify(.string, "pfadd")
     }

@@ -85,7 +85,6 @@ enum StreamGroups {
         guard !isNew || stream.group(arguments[3]) == nil else {
             throw ReplyError("BUSYGROUP Consumer Group name already exists")
         }
-        try transaction.require(.streams)
         let group = GroupCursor(
             name: try GroupReader.name(arguments[3]), lastID: id, entriesRead: UInt64(exactly: read))
         try transaction.changeStream { $0.set(group) }

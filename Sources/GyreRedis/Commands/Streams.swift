@@ -111,7 +111,6 @@ enum Streams {
         guard added ?? .max >= stream.count else {
             throw ReplyError("ERR The entries_added specified in XSETID is smaller than the target stream length")
         }
-        try transaction.require(.streams)
         try transaction.changeStream { stream in
             stream.header.lastID = id
             if let added { stream.header.entriesAdded = UInt64(added) }

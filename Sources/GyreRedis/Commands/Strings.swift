@@ -147,7 +147,7 @@ enum Strings {
             guard arguments.count % 2 == 1 else { throw ReplyError.arity(arguments) }
             let keys = 0..<transaction.count
             if onlyIfNew, keys.contains(where: { transaction[$0].exists }) { return .flag(false) }
-            let limit = transaction.key.stringBytesMax
+            let limit = KeyState.valueBytesMax
             for key in keys where arguments[2 + 2 * key].readableBytes > limit {
                 throw KeyError.valueTooLarge(limit: limit)
             }

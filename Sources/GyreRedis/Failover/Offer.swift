@@ -67,14 +67,6 @@ struct Offer: Equatable {
         static let redirects = Flags(rawValue: 64)
     }
 
-    /// The offer as it is sent to a peer that does not support cluster mode. Every node except the listing node reports
-    /// itself as closed, so that the peer does not send Sentinel clients to a node whose listings are empty.
-    var withoutClusterMode: Offer {
-        Offer(
-            node: self.node, standing: self.listingNode == self.node ? self.standing : .closed, address: self.address,
-            syncs: self.syncs, isAsked: self.isAsked, beats: self.beats)
-    }
-
     /// Encodes the offer. With `wantsReply`, the receiver answers with its own offer.
     func encoded(wantsReply: Bool) -> ByteBuffer {
         var flags: Flags = []
@@ -108,14 +100,13 @@ struct Offer: Equatable {
 /// - flag 2: A client has sent `SENTINEL`.
 /// - flag 4: The node does not repeat its offer every 500 ms, so its silence means nothing.
 /// - flag 8: The receiver answers with its own offer.
-/// - flag 16: The node runs in cluster mode. Sent only to peers of version 25 or later.
+/// - flag 16: The node runs in cluster mode.
 /// - flag 32: The node is running a flush. Sent only with flag 16.
 /// - flag 64: The node redirects clients, and the offer ends with the u64 digest of its slot map. Sent only with flag
-///   16. Versions before 28 ignore the flag and the digest.
+///   16.
 ///
 /// With flag 16, two u64 follow the address: the cluster time in ms since which the node has held hash slots, and the
-/// ID of the listing node that it sees. Each is 0 if there is none. An older peer receives neither, and receives
-/// standing 0 unless the sender is the listing node.
+/// ID of the listing node that it sees. Each is 0 if there is none.
 extension Offer {
     static func decode(_ message: ByteBuffer, from node: NodeID) -> (offer: Offer, wantsReply: Bool)? {
         var reader = ByteReader(message)

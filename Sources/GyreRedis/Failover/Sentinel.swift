@@ -112,11 +112,10 @@ final class Sentinel {
 
     private func repeatOffer() {
         guard self.localOffer?.beats == false else { return self.send(to: nil) }
-        for node in self.service.links.older { self.send(to: node) }
         let now = self.service.host.instant
         guard now >= self.rotateAt else { return }
         self.rotateAt = now.advanced(by: .seconds(1))
-        for node in self.rotation.next(among: self.service.links.current) { self.send(to: node) }
+        for node in self.rotation.next(among: self.service.linkedPeers) { self.send(to: node) }
     }
 
     func onPeerUp(_ node: NodeID) {
@@ -133,9 +132,8 @@ final class Sentinel {
     }
 
     func receive(_ message: ByteBuffer, from node: NodeID) {
-        // An older node forwards anything that a client publishes on this channel. Also, a message from a killed node
-        // may arrive after its link has closed.
-        guard self.service.host.hasLink(to: node, format: .streams),
+        // A message from a killed node may arrive after its link has closed.
+        guard self.service.host.hasLink(to: node),
             let (offer, wantsReply) = Offer.decode(message, from: node)
         else { return }
         let old = self.peers.updateValue((offer, 0), forKey: node)
@@ -202,14 +200,7 @@ final class Sentinel {
 
     private func send(to node: NodeID?, wantsReply: Bool = false) {
         guard let localOffer = self.localOffer else { return }
-        guard localOffer.clusterRole != .standalone else {
-            return self.service.send(localOffer.encoded(wantsReply: wantsReply), on: .offers, to: node)
-        }
-        for peer in node.map({ [$0] }) ?? (self.service.links.current + self.service.links.older) {
-            let offer =
-                self.service.host.hasLink(to: peer, format: .tracking) ? localOffer : localOffer.withoutClusterMode
-            self.service.send(offer.encoded(wantsReply: wantsReply), on: .offers, to: peer)
-        }
+        self.service.send(localOffer.encoded(wantsReply: wantsReply), on: .offers, to: node)
     }
 
     private func announce(_ offers: [Offer]) {

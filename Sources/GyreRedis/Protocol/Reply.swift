@@ -114,18 +114,6 @@ extension Memory {
     }
 }
 
-extension Transaction {
-    /// Throws unless the cluster has adopted `format`, so that no command writes data that a node cannot read.
-    func require(_ format: FormatVersion) throws(ReplyError) {
-        guard self.format < format else { return }
-        throw ReplyError(
-            limit:
-                "UNAVAILABLE this command is not available until all nodes have been up at the same time with "
-                + "\(format.firstRelease.map { "version \($0) or later" } ?? "the newest version");"
-                + " see 'gyre status'")
-    }
-}
-
 /// An error that a command returns to its client.
 package struct ReplyError: Error, Sendable {
     /// The message. It begins with an error code, which is usually `ERR`.
@@ -175,7 +163,7 @@ extension Reply {
     /// The error for a list that is full and cannot be continued in segments.
     static let unsealed = Reply.error(
         "TOOLARGE a list can grow by more than \(Collection.bytesMax >> 20) MiB only if its bucket has conflicts=lww, "
-            + "all nodes run 0.9.0 or later, and a majority of them are up and have free disk space; see 'gyre status'")
+            + "and a majority of the nodes are up and have free disk space; see 'gyre status'")
 
     /// Converts an error that a handler has thrown.
     package init(thrown error: any Error) {
@@ -242,8 +230,8 @@ extension Reply {
                     + "most \(TransactionLimits.bytesMax >> 20) MiB; nothing was changed")
         case .notAtomic:
             self = .error(
-                "UNAVAILABLE at most \(Executor.leasesMax) keys can be locked together while a node is down or runs an "
-                    + "older version; nothing was changed")
+                "UNAVAILABLE at most \(Executor.leasesMax) keys can be locked together while a node is down; "
+                    + "nothing was changed")
         case .abandoned: self.init(Failure.unexpectedResponse)
         }
     }

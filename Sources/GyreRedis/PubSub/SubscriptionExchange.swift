@@ -27,8 +27,7 @@ import NIOCore
 /// counts replace all earlier ones, and flag 2 requests an acknowledgement, which repeats the process and the highest
 /// serial number received.
 ///
-/// Counts that exceed 32 KiB are split into messages of types 0 and 1, followed by one update. An older peer receives
-/// only types 0 to 3.
+/// Counts that exceed 32 KiB are split into messages of types 0 and 1, followed by one update.
 final class SubscriptionExchange {
     /// What another node has reported.
     private final class Peer {
@@ -113,12 +112,11 @@ final class SubscriptionExchange {
         self.serial += 1
         let isAwaited = self.acknowledgements.required == self.serial
         if isAwaited { self.acknowledgements.noteSent(at: self.service.host.instant) }
-        self.send(changed, isAwaited ? .wantsAcknowledgement : [], to: self.service.links.current)
-        self.send(changed, [], to: self.service.links.older, endsWithUpdate: false)
+        self.send(changed, isAwaited ? .wantsAcknowledgement : [], to: self.service.linkedPeers)
     }
 
     /// Whether the reply to a `SUBSCRIBE` must wait for acknowledgements of this update.
-    func isAwaited(serial: UInt64) -> Bool { self.acknowledgements.isMissing(serial, from: self.service.links.current) }
+    func isAwaited(serial: UInt64) -> Bool { self.acknowledgements.isMissing(serial, from: self.service.linkedPeers) }
 
     /// Calls `body` when the peers have acknowledged this update, or when the wait has timed out.
     func whenAcknowledged(serial: UInt64, _ body: @escaping () -> Void) {
@@ -128,7 +126,7 @@ final class SubscriptionExchange {
     private func finishWaiters() {
         let host = self.service.host
         let finished = self.acknowledgements.takeFinished(
-            peers: self.service.links.current, isPrompt: host.isPrompt, at: host.instant)
+            peers: self.service.linkedPeers, isPrompt: host.isPrompt, at: host.instant)
         for body in finished { body() }
     }
 
@@ -142,8 +140,7 @@ final class SubscriptionExchange {
     }
 
     /// Sends counts in as many messages as they need. Only the last one is an update, whose digest covers them all.
-    private func send(_ subscriptions: [Subscription], _ flags: Flags, to nodes: [NodeID], endsWithUpdate: Bool = true)
-    {
+    private func send(_ subscriptions: [Subscription], _ flags: Flags, to nodes: [NodeID]) {
         guard !nodes.isEmpty else { return }
         var rest = subscriptions[...]
         var flags = flags
@@ -154,7 +151,7 @@ final class SubscriptionExchange {
                 counts.writeVarint(count << 1 | (subscription.isPattern ? 1 : 0))
                 counts.writeCounted(subscription.name)
             }
-            var message = self.header(flags, isUpdate: endsWithUpdate && rest.isEmpty)
+            var message = self.header(flags, isUpdate: rest.isEmpty)
             message.writeImmutableBuffer(counts.finish())
             for node in nodes { self.service.send(message, on: .subscribers, to: node) }
             flags.remove(.replacesAll)
@@ -173,8 +170,7 @@ final class SubscriptionExchange {
 
     private func sendAll(to node: NodeID) {
         self.send(
-            self.service.subscriptions.local, [.replacesAll, .wantsAcknowledgement], to: [node],
-            endsWithUpdate: self.service.links.current.contains(node))
+            self.service.subscriptions.local, [.replacesAll, .wantsAcknowledgement], to: [node])
     }
 
     /// Sends the digest to one peer, or to all if `node` is nil. The message includes the keyspace notification
@@ -191,7 +187,7 @@ final class SubscriptionExchange {
     private func requestAll(from node: NodeID) {
         let now = self.service.host.instant
         let peer = self.peer(node)
-        guard now >= peer.askAt, self.service.links.contains(node) else { return }
+        guard now >= peer.askAt, self.service.linkedPeers.contains(node) else { return }
         peer.askAt = now.advanced(by: Self.requestInterval)
         self.service.send(self.writer(.request).finish(), on: .subscribers, to: node)
     }
@@ -200,7 +196,6 @@ final class SubscriptionExchange {
 
     func onPeerUp(_ node: NodeID) {
         self.sendDigest(to: node)
-        guard self.service.links.current.contains(node) else { return self.setComplete(false, node) }
         self.sendAll(to: node)
         guard !self.peer(node).isComplete else { return }
         self.setComplete(false, node)
@@ -216,19 +211,19 @@ final class SubscriptionExchange {
 
     func onTick(at now: Instant) {
         self.finishWaiters()
-        let overdue = self.acknowledgements.takeOverdue(among: self.service.links.current, at: now)
+        let overdue = self.acknowledgements.takeOverdue(among: self.service.linkedPeers, at: now)
         self.send([], .wantsAcknowledgement, to: overdue.filter(self.service.host.canReach))
     }
 
     func onSecond(at now: Instant) {
-        let links = self.service.links
+        let linked = self.service.linkedPeers
         let silenceMax = Rotation.duration(peers: max(1, self.service.host.peerCount)) * Self.missedDigestsMax
         for (node, peer) in self.peers where now.since(peer.heardAt) > silenceMax {
             if !peer.counts.isEmpty { self.forgetCounts(of: node) }
-            if !links.contains(node) { self.peers[node] = nil }
+            if !linked.contains(node) { self.peers[node] = nil }
         }
-        for node in links.older + self.rotation.next(among: links.current) { self.sendDigest(to: node) }
-        for node in links.current where self.incomplete.contains(node) && self.service.host.canReach(node) {
+        for node in self.rotation.next(among: linked) { self.sendDigest(to: node) }
+        for node in linked where self.incomplete.contains(node) && self.service.host.canReach(node) {
             self.requestAll(from: node)
         }
     }
@@ -256,7 +251,7 @@ final class SubscriptionExchange {
         case .request: self.sendAll(to: node)
         case .acknowledgement:
             guard (try? reader.readFixed(as: UInt64.self)) == self.service.clientNumber,
-                let serial = try? reader.readVarint(), self.service.links.current.contains(node)
+                let serial = try? reader.readVarint(), self.service.linkedPeers.contains(node)
             else { return }
             self.acknowledgements.note(serial, from: node)
             self.finishWaiters()
@@ -297,9 +292,9 @@ final class SubscriptionExchange {
 
     private func setComplete(_ isComplete: Bool, _ node: NodeID) {
         self.peers[node]?.isComplete = isComplete
-        if isComplete, !self.service.links.older.contains(node) {
+        if isComplete {
             self.incomplete.remove(node)
-        } else if self.service.links.contains(node) {
+        } else if self.service.linkedPeers.contains(node) {
             self.incomplete.insert(node)
         }
     }

@@ -38,10 +38,6 @@ extension Client {
         default: throw .syntax
         }
         try options.check(after: self.tracker)
-        guard self.service.host.allMembersRead(.tracking) else {
-            throw ReplyError(
-                "ERR a node runs an older version that does not support CLIENT TRACKING; upgrade all nodes first")
-        }
         let tracking = self.service.tracking
         let wanted = options.mode == .broadcast && options.prefixes.isEmpty ? [ByteBuffer()] : options.prefixes
         let prefixes = wanted.filter { self.tracker?.prefixes.contains($0) != true }

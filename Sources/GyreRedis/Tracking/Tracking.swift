@@ -248,10 +248,9 @@ final class Tracking {
         if self.streams.remove(node) { self.reset() }
     }
 
-    /// Whether a reachable peer may serve reads without reporting its changes, as a node of an older version does.
+    /// Whether a reachable peer may serve reads without reporting its changes.
     private var hasSilentPeer: Bool {
-        let links = self.service.links
-        return (links.current + links.older).contains { !self.streams.contains($0) && self.service.host.canReach($0) }
+        self.service.linkedPeers.contains { !self.streams.contains($0) && self.service.host.canReach($0) }
     }
 
     private func subscribe(at now: Instant) {

@@ -21,11 +21,9 @@ extension InboundConnection {
         }
     }
 
-    /// Appends a response with long records, which is converted and encoded on another thread and written in pieces.
-    func write(long response: ClientResponse, tag: UInt64, for format: FormatVersion, asDigests: Bool) -> Int {
-        let encoded = self.shell.encodeAside(convertsRecords: format < .largeValues) {
-            try FrameEncoder.parts(of: response.converted(to: format, asDigests: asDigests), tag: tag)
-        }
+    /// Appends a response with long records, which is encoded on another thread and written in pieces.
+    func write(long response: ClientResponse, tag: UInt64) -> Int {
+        let encoded = self.shell.encodeAside { try FrameEncoder.parts(of: response, tag: tag) }
         let frame = encoded.assumeIsolated().flatMapErrorThrowing { _ -> FrameParts in
             self.shell.counters.framesUnsendable += 1
             return try FrameEncoder.parts(of: Self.tooLarge, tag: tag)
@@ -35,14 +33,5 @@ extension InboundConnection {
         self.announceOutput()
         self.countMemory()
         return bytes
-    }
-}
-
-extension ClientResponse {
-    /// Converts the response for a client that uses `format`. Set `asDigests` if the response contains records but the
-    /// client asked only for their digests.
-    func converted(to format: FormatVersion, asDigests: Bool) -> ClientResponse {
-        if asDigests, case .compared = self { return self.asDigestListing(for: format) }
-        return self.downgraded(to: format)
     }
 }

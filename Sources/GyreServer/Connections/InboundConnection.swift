@@ -21,8 +21,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     /// The state of the connection, and the role of the remote end.
     private enum Phase {
         case handshake
-        /// A client, with its protocol version.
-        case client(FormatVersion)
+        case client
         case peer(NodeID)
         /// A node of another region. All bytes are passed on to a `RegionLink`.
         case region
@@ -38,8 +37,6 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         /// The bucket whose keys the request lists, or nil for any other request.
         var listed: ByteBuffer?
         var isFeed = false
-        /// Whether an older client asked for digests. The node returns whole records, which must then be converted.
-        let wantsDigests: Bool
         /// Whether the request is a key operation that returns members of a collection.
         var returnsMembers = false
 
@@ -214,11 +211,8 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             guard case .peer(let node) = self.phase else { return self.refuseFrame() }
             self.shell.receive(messages, from: node)
         case .request(let tag, let timeout, let request):
-            guard case .client(let format) = self.phase else { return self.refuseFrame() }
+            guard case .client = self.phase else { return self.refuseFrame() }
             if case .admin(.login(let user, let secret)) = request { return self.onLogin(tag, user, secret) }
-            if format < .largeValues, let listing = request.asRecordListing {
-                return self.onRequest(tag, timeout: .milliseconds(Int64(timeout)), listing, wantsDigests: true)
-            }
             self.onRequest(tag, timeout: .milliseconds(Int64(timeout)), request)
         case .hello(let hello):
             guard case .handshake = self.phase else { return self.refuseFrame() }
@@ -234,11 +228,10 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         self.refuse("the node received a frame that is not allowed at this point")
     }
 
-    private func onRequest(_ tag: UInt64, timeout: TimeSpan, _ request: ClientRequest, wantsDigests: Bool = false) {
+    private func onRequest(_ tag: UInt64, timeout: TimeSpan, _ request: ClientRequest) {
         let bytes = request.valueBytes
         var entry = InFlight(
-            tag: tag, bytes: bytes, started: self.shell.now.instant, operation: OperationKind.of(request),
-            wantsDigests: wantsDigests)
+            tag: tag, bytes: bytes, started: self.shell.now.instant, operation: OperationKind.of(request))
         self.last = (entry.operation, entry.started)
         if case .list(let list) = request { entry.listed = list.bucket }
         if case .admin(.inquire(let inquiry)) = request.unrelayed { entry.isFeed = inquiry.topic == .changes }
@@ -255,12 +248,12 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         if let commit = request.commit { return self.onCommit(commit, address.request) }
         if let operation = request.keyOperation {
             if let reason = self.shell.refusal(ofAnyOf: operation.parts, from: self.access, self.origin) {
-                return self.reply(self.refusal(reason), to: address.request)
+                return self.reply(.failed(.denied(reason)), to: address.request)
             }
             return self.shell.perform(operation, for: address, timeout: timeout, trace: nil)
         }
         if case .admin = request, let reason = self.shell.refusalOfHashes(request, self.access, self.origin) {
-            return self.reply(self.refusal(reason), to: address.request)
+            return self.reply(.failed(.denied(reason)), to: address.request)
         }
         let isWatched = self.shell.watches(self.access.requester)
         guard !isWatched || self.shell.audit == nil && self.access.allows(request.accessNeed) else {
@@ -271,7 +264,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
 
     private func onCommit(_ commit: ClientCommit, _ request: UInt64) {
         if let reason = self.shell.refusal(ofAnyOf: commit.parts, from: self.access, self.origin) {
-            return self.reply(self.refusal(reason), to: request)
+            return self.reply(.failed(.denied(reason)), to: request)
         }
         for write in commit.writes { self.shell.redis.traffic.note(write.name, isWrite: true) }
         self.shell.redis.executor.commit(commit) { response in
@@ -285,15 +278,12 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     private func deliverIfAllowed(_ address: ReplyAddress, _ request: ClientRequest, timeout: TimeSpan) {
         self.shell.admit(request, from: self.access, self.origin, timeout: timeout) { failure in
             guard let failure else {
-                switch request.unrelayed {
-                case .admin(.compare), .admin(.cut): self.noteBackup()
-                default: break
-                }
+                if case .admin(.cut) = request.unrelayed { self.noteBackup() }
                 return self.shell.take(request, for: address, timeout: timeout)
             }
             // A closed connection has already released the memory of its requests.
-            guard case .client(let format) = self.phase else { return }
-            self.reply(ClientResponse.failed(failure).downgraded(to: format), to: address.request)
+            guard case .client = self.phase else { return }
+            self.reply(.failed(failure), to: address.request)
         }
     }
 
@@ -303,11 +293,6 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         guard self.backupNotedAt.map({ now.since($0) >= .seconds(60) }) ?? true else { return }
         self.backupNotedAt = now
         self.shell.audit?.log.note(self.shell.event(.read, "backup", nil, self.access, self.origin, result: "ok"))
-    }
-
-    private func refusal(_ reason: String) -> ClientResponse {
-        guard case .client(let format) = self.phase else { return .failed(.badRequest(reason)) }
-        return ClientResponse.failed(.denied(reason)).downgraded(to: format)
     }
 
     private func onLogin(_ tag: UInt64, _ user: UserName, _ secret: ByteBuffer) {
@@ -341,15 +326,14 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         self.access.become(requester, self.shell.accessSnapshot)
     }
 
-    /// Removes the keys that the client may not see from a response, or converts the response to the client's format.
+    /// Removes the keys that the client may not see from a response.
     private func shown(_ response: ClientResponse, for entry: InFlight) -> ClientResponse {
         if entry.isFeed { return self.shell.delivered(feed: response, to: self.access, self.origin) }
         if let bucket = entry.listed, case .listed(var page) = response {
             page.names = self.shell.accessSnapshot.visible(page.names, in: bucket, to: self.access.requester)
             return .listed(page)
         }
-        guard case .client(let format) = self.phase, format < .newest else { return response }
-        return response.converted(to: format, asDigests: entry.wantsDigests)
+        return response
     }
 
     /// Appends the answer to the output of this turn.
@@ -364,8 +348,8 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         let bytes: Int
         if case .status(let report) = response {
             bytes = self.write(.status(self.shell.completed(report)), tag: entry.tag)
-        } else if response.recordBytes >= PeerMessage.longBytes, case .client(let format) = self.phase {
-            bytes = self.write(long: response, tag: entry.tag, for: format, asDigests: entry.wantsDigests)
+        } else if response.recordBytes >= PeerMessage.longBytes, case .client = self.phase {
+            bytes = self.write(long: response, tag: entry.tag)
         } else {
             bytes = self.write(self.shown(response, for: entry), tag: entry.tag)
         }
@@ -402,7 +386,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
 
     private func onHello(_ hello: Hello) {
         let identity = self.shell.identity
-        guard hello.protocolVersion >= 1 else { return self.refuseHandshake("protocol version 0 is invalid") }
+        if let reason = hello.versionObjection { return self.refuseHandshake(reason) }
         switch hello.role {
         case .client(let name):
             if self.shell.connections.count > self.shell.limits.connectionsMax { return self.refuseConnection() }
@@ -410,7 +394,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
                 return self.refuseHandshake(
                     "this node belongs to cluster '\(identity.cluster)', not to '\(hello.cluster)'")
             }
-            self.phase = .client(FormatVersion(rawValue: hello.protocolVersion))
+            self.phase = .client
             self.hello = (name, self.shell.now.instant)
         case .peer(let node, let address, let partitionCount, let replicas):
             let mine = (identity.cluster, identity.partitionCount, self.shell.node.handshakeReplicas)
@@ -420,11 +404,9 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             {
                 return self.refuseHandshake(reason, from: address)
             }
-            let format = FormatVersion(rawValue: hello.protocolVersion)
-            guard format >= self.shell.diskFormat else {
+            if let refusal = self.shell.refusal(ofFormatIn: hello) {
                 // The peer's reply tells whether this is a wiped member, which then gives up its newer format.
                 if self.shell.withNode({ $0.isUnusedAndAlone }) { self.shell.dialBack(node, address) }
-                let refusal = SettingsRefusal(needed: self.shell.diskFormat, yours: format)
                 return self.refuseHandshake(refusal.reason, from: address)
             }
             if node == identity.node {
@@ -440,7 +422,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             self.shell.dialBack(node, address)
         case .region:
             if let reason = self.shell.objection(toRegion: hello, self.security) { return self.refuseHandshake(reason) }
-            let link = RegionLink(self.shell, dialled: nil, version: hello.protocolVersion)
+            let link = RegionLink(self.shell, dialled: nil)
             do { try self.context?.pipeline.syncOperations.addHandler(link) } catch { link.end() }
             self.phase = .region
         }

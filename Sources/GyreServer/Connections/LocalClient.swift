@@ -63,9 +63,6 @@ package final class LocalClient: Sendable {
         return promise.futureResult
     }
 
-    /// Whether causal contexts may use the encoding that Riak clients decode. This requires that all nodes accept it.
-    package var givesRiakContexts: Bool { self.board.givesRiakContexts.load(ordering: .relaxed) }
-
     /// The cluster's time, by which keys and fields expire. It is at least as recent as the node's last reply to this client.
     package var clusterTime: WallTime { self.board.clusterTime }
 

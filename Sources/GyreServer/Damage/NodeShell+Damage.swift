@@ -73,12 +73,6 @@ extension NodeShell {
         self.finish(.success(()))
     }
 
-    func onGapsClosed() {
-        self.log.notice("finished repairing the store")
-        // If this fails, older versions merely refuse the directory until the next start.
-        try? self.notes?.gapsClosed()
-    }
-
     /// Keeps the file `members` up to date.
     func noteMembers() {
         let others = self.members.filter { $0.node != self.identity.node && $0.state != .removed }

@@ -58,8 +58,8 @@ struct IdentityCheck {
         case diskIsBehind
     }
 
-    /// Runs the check. Throws an error with a remedy if the node was removed, is already running, or was away for too
-    /// long.
+    /// Runs the check. Throws an error with a remedy if the node was removed, is already running, was away for too
+    /// long, or would join an older cluster.
     func run(
         asking addresses: [PeerAddress], at now: WallTime, on loop: any EventLoop
     ) async throws(ServerError) -> Answer {
@@ -67,7 +67,9 @@ struct IdentityCheck {
         var isBehind = false
         let asked = Array(addresses.filter { $0 != self.address }.prefix(Self.askedMax))
         var elsewhere: [PeerAddress] = []
-        let reports = await self.ask(asked, on: loop)
+        let answers = await self.question.ask(asked, on: loop)
+        try Migration.refuseOlderCluster(answers)
+        let reports = answers.reports
         for (address, report) in reports {
             if report.me == self.node { throw self.twin(at: address) }
             guard report.cluster == self.cluster,
@@ -172,6 +174,10 @@ struct IdentityCheck {
     }
 
     private func ask(_ addresses: [PeerAddress], on loop: any EventLoop) async -> [(PeerAddress, StatusReport)] {
-        await StatusQuestion(cluster: self.cluster, clusterID: self.clusterID, tls: self.tls).ask(addresses, on: loop)
+        await self.question.ask(addresses, on: loop).reports
+    }
+
+    private var question: StatusQuestion {
+        StatusQuestion(cluster: self.cluster, clusterID: self.clusterID, tls: self.tls)
     }
 }

@@ -1,5 +1,6 @@
 import GyreBase
 import GyreInquiries
+import GyreLevelDB
 import GyreMembership
 import GyreMessages
 import GyreNode
@@ -11,7 +12,7 @@ extension NodeShell {
     /// The first frame of a connection to a peer.
     var hello: Hello {
         Hello(
-            protocolVersion: self.identity.format.rawValue, cluster: self.identity.cluster,
+            protocolVersion: WireLimits.protocolVersion, cluster: self.identity.cluster,
             role: .peer(
                 node: self.identity.node, address: self.identity.address, partitionCount: self.identity.partitionCount,
                 replicas: self.node.handshakeReplicas))
@@ -62,7 +63,7 @@ extension NodeShell {
 
     /// Syncs the cluster ID to disk, and disconnects all nodes except `peers`. This blocks to write one small file.
     func keepClusterID(_ id: ClusterID?, peers: [NodeID]) {
-        do { try self.notes?.clusterID(id) } catch { return self.end("\(error)") }
+        do { try self.notes?.identity { $0.clusterID = id } } catch { return self.end("\(error)") }
         if let id {
             self.log.notice("stored the cluster ID", metadata: ["cluster_id": "\(id)"])
         } else {

@@ -9,18 +9,12 @@ import NIOCore
 struct DirectoryNotes {
     /// Marks the store as an outdated copy, so that the next start decides whether to rebuild it.
     let storeIsBehind: () throws -> Void
-    /// Lets older versions open the directory again.
-    let gapsClosed: () throws -> Void
-    /// Records the node that this node replaces, or nil if it replaces none.
-    let place: (NodeID?) throws -> Void
-    /// Records the format that a program must support to open the directory.
-    let format: (FormatVersion) throws -> Void
-    /// Records the cluster ID.
-    let clusterID: (ClusterID?) throws -> Void
-    /// Records N and Q. `replicas` is the N that was recorded last.
-    let numbers: (RingNumbers) throws -> Void
+    /// Changes `identity.json`.
+    let identity: ((inout NodeIdentity) -> Void) throws -> Void
+    /// The N that was recorded last.
     var replicas: Int
-    var upgrades: FormatUpgrades
+    /// Whether the directory had no ring and no keys when the node started.
+    let isNewDirectory: Bool
 }
 
 extension NodeShell {
@@ -58,7 +52,7 @@ extension NodeShell {
     /// Records which node this node replaces, before any other node learns of it. This blocks to write one small file,
     /// once in the lifetime of a disk.
     func notePlace(of old: NodeID?) {
-        do { try self.notes?.place(old) } catch { return self.end("\(error)") }
+        do { try self.notes?.identity { $0.replaces = old } } catch { return self.end("\(error)") }
         if let old {
             let name = self.member(old)?.name ?? self.name
             self.log.notice(
@@ -68,18 +62,6 @@ extension NodeShell {
             self.log.warning(
                 "the node that \(self.name) was replacing is running again, so this node does not replace it")
         }
-    }
-
-    /// Records `format` before any data in that format is written, so that older versions refuse to open the directory.
-    /// This blocks to write one small file, once per format.
-    func keepFormat(_ format: FormatVersion) {
-        do { try self.notes?.format(format) } catch { return self.end("\(error)") }
-        let supported = self.members.filter { $0.state != .removed }.map(\.format).min() ?? format
-        guard let target = self.notes?.upgrades.announce(format, supportedByAll: supported) else { return }
-        let older = target.firstRelease.map { "versions before \($0)" } ?? "older versions"
-        self.log.notice(
-            "upgrading the data directory to format \(target); \(older) can no longer open it",
-            metadata: ["format": "\(target)"])
     }
 
     /// Warns if a running member has this node's name. The running node keeps its name and ring position, and both

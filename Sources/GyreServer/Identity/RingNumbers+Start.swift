@@ -143,6 +143,6 @@ extension NodeShell {
             "the number of replicas changed",
             metadata: ["n": "\(quorum.replicas)", "r": "\(quorum.reads)", "w": "\(quorum.writes)"])
         let numbers = RingNumbers(replicas: UInt64(quorum.replicas), partitions: UInt64(self.identity.partitionCount))
-        do { try notes.numbers(numbers) } catch { self.end("\(error)") }
+        do { try notes.identity { $0.numbers = numbers } } catch { self.end("\(error)") }
     }
 }

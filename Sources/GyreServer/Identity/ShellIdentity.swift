@@ -10,6 +10,4 @@ struct ShellIdentity: Sendable {
     let cluster: String
     /// The number of partitions, Q.
     let partitionCount: UInt32
-    /// The latest format that this program supports.
-    let format: FormatVersion
 }

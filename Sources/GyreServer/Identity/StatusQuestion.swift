@@ -19,6 +19,19 @@ struct StatusQuestion {
     /// The node is a `WaitingNode`.
     fileprivate struct Waiting: Error {}
 
+    /// The node runs a version that this one cannot talk to.
+    fileprivate struct Outdated: Error {}
+
+    /// What the nodes have answered.
+    struct Answers {
+        /// The reports of the nodes that responded, in the order in which they were asked.
+        var reports: [(PeerAddress, StatusReport)] = []
+        /// The nodes that run a version before the previous release.
+        var outdated: [PeerAddress] = []
+        /// The nodes that accepted the connection but did not respond in time.
+        fileprivate var slow: [PeerAddress] = []
+    }
+
     /// The name of this node's cluster.
     let cluster: String
     /// This node's cluster ID. If it is set, nodes with a different ID or none are not queried.
@@ -26,11 +39,11 @@ struct StatusQuestion {
     /// This node's certificate, or nil if TLS is off.
     let tls: ServerTLS?
 
-    /// Returns the reports of the nodes that respond, in the order of `addresses`.
-    func ask(_ addresses: [PeerAddress], on loop: any EventLoop) async -> [(PeerAddress, StatusReport)] {
-        let (reports, slow) = await self.ask(addresses, timeout: Self.shortTimeout, on: loop)
-        guard reports.isEmpty, !slow.isEmpty else { return reports }
-        return await self.ask(slow, timeout: Self.longTimeout, on: loop).reports
+    /// Asks all nodes concurrently. If none responds, slow nodes are asked again with a longer timeout.
+    func ask(_ addresses: [PeerAddress], on loop: any EventLoop) async -> Answers {
+        let answers = await self.ask(addresses, timeout: Self.shortTimeout, on: loop)
+        guard answers.reports.isEmpty, answers.outdated.isEmpty, !answers.slow.isEmpty else { return answers }
+        return await self.ask(answers.slow, timeout: Self.longTimeout, on: loop)
     }
 
     /// Returns the reports of the nodes that respond, and the addresses of those that cannot use their stores.
@@ -54,18 +67,18 @@ struct StatusQuestion {
 
     private func ask(
         _ addresses: [PeerAddress], timeout: TimeAmount, on loop: any EventLoop
-    ) async -> (reports: [(PeerAddress, StatusReport)], slow: [PeerAddress]) {
-        let answers = addresses.map { address in
+    ) async -> Answers {
+        let pending = addresses.map { address in
             (address, self.report(of: address, timeout: timeout, on: loop))
         }
-        var reports: [(PeerAddress, StatusReport)] = []
-        var slow: [PeerAddress] = []
-        for (address, answer) in answers {
-            do { reports.append((address, try await answer.get())) } catch {
-                if error is Slow { slow.append(address) }
+        var answers = Answers()
+        for (address, answer) in pending {
+            do { answers.reports.append((address, try await answer.get())) } catch {
+                if error is Slow { answers.slow.append(address) }
+                if error is Outdated { answers.outdated.append(address) }
             }
         }
-        return (reports, slow)
+        return answers
     }
 
     /// Queries one node, using TLS if it is configured. In `prefer` mode, a node without TLS is queried again in
@@ -140,6 +153,7 @@ private final class StatusAsker: ChannelInboundHandler {
                     else {
                         return context.close(promise: nil)
                     }
+                    guard welcome.versionObjection == nil else { return self.promise.fail(StatusQuestion.Outdated()) }
                     self.decoder.completeHandshake()
                     self.send(.request(tag: 1, timeoutMilliseconds: 3_000, .admin(.status)), context)
                 case .response(_, .status(let report)):

@@ -80,7 +80,6 @@ final class BackupMonitor {
         self.nextExchange = shell.now.instant.advanced(by: Self.exchangeInterval)
         let peers = shell.members.filter { member in
             member.node != shell.identity.node && member.state != .removed && member.liveness == .alive
-                && member.format >= .backupCuts
         }
         // A ledger is far smaller than the limit of an inquiry, so it can always be encoded.
         guard !peers.isEmpty, let request = try? BackupExchange(self.ledger).request else { return }

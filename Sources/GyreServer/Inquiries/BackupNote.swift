@@ -15,7 +15,7 @@ final class BackupNote {
     private(set) var last: NotedBackup?
     /// When the last backup was reported, if that happened in this incarnation.
     private(set) var cameAt: Instant?
-    /// The starts, results and leases of backups. They have a separate file, which older versions ignore.
+    /// The starts, results and leases of backups. They have a separate file.
     let monitor: BackupMonitor
     private let file: NoteFile
     /// Writes the file off the loop, so that clients do not wait for its fsync.

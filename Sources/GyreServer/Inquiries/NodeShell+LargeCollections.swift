@@ -47,7 +47,7 @@ extension NodeShell {
         for node in nodes {
             self.ask(.relay(node, request), timeout: timeout) { response in
                 let keys = (try? LargestKeysQuestion.answer(in: response))?.keys ?? []
-                for key in keys where key.isLargeCollection == true {
+                for key in keys where key.isLargeCollection {
                     let name = try? ObjectName(bucket: ByteBuffer(bytes: key.bucket), key: ByteBuffer(bytes: key.key))
                     if let name { names.insert(name) }
                 }

@@ -7,6 +7,7 @@ import GyreMetrics
 import GyreNode
 import GyreRedis
 import GyreSystem
+import GyreWire
 
 /// The values that a shell samples once a second, in addition to its counters.
 struct ServerSample {
@@ -132,8 +133,11 @@ struct ServerMetrics {
             return (messages("out"), messages("in"))
         }
         self.node = NodeCounters().named.map { Counter(label: "gyre_\($0.name)_total") }
-        Gauge(label: "gyre_build_info", dimensions: [("version", gyreVersion), ("format", "\(FormatVersion.newest)")])
-            .record(1)
+        Gauge(
+            label: "gyre_build_info",
+            dimensions: [("version", gyreVersion), ("format", "\(WireLimits.protocolVersion)")]
+        )
+        .record(1)
         Gauge(label: "gyre_start_time_seconds").record(Double(WallTime.current.milliseconds / 1_000))
         self.last.shell = self.shell.map { _ in 0 }
         self.last.storage = self.storage.map { _ in 0 }

@@ -34,7 +34,7 @@ enum OutcomeLabel: Int, CaseIterable {
     static func of(_ response: ClientResponse) -> OutcomeLabel {
         switch response {
         case .operated(.readTimedOut): .timeout
-        case .stored, .found, .status, .location, .explained, .repairing, .buckets, .ring, .listed, .compared, .cut,
+        case .stored, .found, .status, .location, .explained, .repairing, .buckets, .ring, .listed, .cut,
             .moment, .cleared, .access, .inquired, .operated:
             .done
         case .notFound: .notFound

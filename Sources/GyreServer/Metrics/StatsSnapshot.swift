@@ -73,8 +73,6 @@ package final class StatsSnapshot: Sendable {
     package static let samplesMax = 120
 
     private let kept = Mutex<[StatsSample]>([])
-    /// Whether all members accept contexts in the alphabet that Riak clients decode.
-    let givesRiakContexts = Atomic<Bool>(false)
 
     /// The cluster's time minus the monotonic clock, in milliseconds.
     private let clusterTimeOrigin = Atomic<UInt64>(0)

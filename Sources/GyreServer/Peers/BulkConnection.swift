@@ -125,7 +125,7 @@ final class BulkConnection: ChannelInboundHandler {
             return "the peer sent an unexpected frame"
         }
         guard welcome.node == self.node, welcome.cluster == self.shell.identity.cluster,
-            welcome.protocolVersion == self.link.format.rawValue,
+            welcome.protocolVersion == self.link.protocolVersion,
             self.security.isEncrypted == self.link.security.isEncrypted
         else { return "another node or version answers at the address" }
         return self.shell.node.mismatch(with: welcome)?.description

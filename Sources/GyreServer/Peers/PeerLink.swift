@@ -51,7 +51,7 @@ final class PeerLink: ChannelInboundHandler {
     /// Whether the reason for a failed handshake has already been reported to the shell.
     private var isExplained = false
     /// The protocol version that the handshake agreed on.
-    private(set) var format = FormatVersion.first
+    private(set) var protocolVersion: UInt16?
     /// The encoded messages for a peer that is being dialed back, and their number. They are sent after the handshake.
     private var early = (node: NodeID?.none, messages: ByteBuffer(), count: UInt64(0))
     /// The size limit of `early`, which holds only the replies to the peer's first requests.
@@ -217,6 +217,10 @@ final class PeerLink: ChannelInboundHandler {
             self.explain(.refused, "the peer belongs to cluster '\(welcome.cluster)'")
             return self.close()
         }
+        if let reason = welcome.versionObjection {
+            self.explain(.refused, "the peer \(reason)")
+            return self.close()
+        }
         if let reason = self.shell.objection(to: node, self.security) { return self.refuse(reason) }
         if node == self.shell.identity.node {
             self.isLoop = true
@@ -228,7 +232,7 @@ final class PeerLink: ChannelInboundHandler {
             return self.close()
         }
         self.decoder.completeHandshake()
-        self.format = FormatVersion(rawValue: welcome.protocolVersion)
+        self.protocolVersion = welcome.protocolVersion
         self.phase = .open(node)
         self.releaseEarly(to: node)
         self.shell.linkOpened(self, to: node)
@@ -297,10 +301,9 @@ final class PeerLink: ChannelInboundHandler {
     func send(_ message: PeerMessage) -> Bool {
         guard case .open(let node) = self.phase, self.context != nil else { return false }
         if message.recordBytes >= PeerMessage.longBytes {
-            guard let known = message.downgraded(to: self.format) else { return true }
             let bulk = self.bulk ?? BulkSender(link: self, to: node, shell: self.shell)
             self.bulk = bulk
-            return bulk.send(known)
+            return bulk.send(message)
         }
         if let bulk = self.bulk, bulk.delays(message) { return bulk.send(message) }
         return self.sendDirectly(message)
@@ -316,7 +319,7 @@ final class PeerLink: ChannelInboundHandler {
         }
         guard self.isWritable, self.output.bytes.readableBytes < self.outputMost else { return self.squeeze(message) }
         self.squeezedBytes = 0
-        return self.speak(message)
+        return self.write(message)
     }
 
     /// Sends a short message on a full link. Short messages may exceed the output limit by an eighth, so that long ones
@@ -325,7 +328,7 @@ final class PeerLink: ChannelInboundHandler {
         guard message.isShort, self.squeezedBytes < self.outputMost / 8 else { return false }
         let before = self.output.bytes.readableBytes
         defer { self.squeezedBytes += self.output.bytes.readableBytes - before }
-        return self.speak(message)
+        return self.write(message)
     }
 
     /// Whether so much output is unsent that long values must wait in `values`. `onWritten` sends them later.
@@ -333,15 +336,7 @@ final class PeerLink: ChannelInboundHandler {
 
     private func onWritten() {
         self.countMemory()
-        while !self.isBusy, let message = self.values.next() { _ = self.speak(message) }
-    }
-
-    private func speak(_ message: PeerMessage) -> Bool {
-        if self.format < .newest {
-            guard let known = message.downgraded(to: self.format) else { return true }
-            return self.write(known)
-        }
-        return self.write(message)
+        while !self.isBusy, let message = self.values.next() { _ = self.write(message) }
     }
 
     private func write(_ message: PeerMessage) -> Bool {
@@ -360,7 +355,7 @@ final class PeerLink: ChannelInboundHandler {
     /// Returns false if the message needs a frame of its own.
     private func addToBatch(_ message: PeerMessage) -> Bool {
         // Check the size first, so that a large record is not encoded twice.
-        guard self.format >= .batches, message.recordBytes < MessageBatch.entryBytesMax, self.batch.append(message)
+        guard message.recordBytes < MessageBatch.entryBytesMax, self.batch.append(message)
         else { return false }
         if self.batch.isFull { self.batch.end(into: &self.output.bytes) }
         return true

@@ -34,7 +34,7 @@ extension ClientResponse {
     var recordBytes: Int {
         switch self {
         case .found(let record): record.readableBytes
-        case .compared(let answer), .cut(.compared(let answer, _)): answer.recordBytes
+        case .cut(.compared(let answer, _)): answer.recordBytes
         case .cut(.transactions(let records, _)): records.reduce(0) { $0 + $1.value.readableBytes }
         default: 0
         }

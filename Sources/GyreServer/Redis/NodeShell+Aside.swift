@@ -18,13 +18,12 @@ extension NodeShell {
         Self.aside.async { done.succeed(work()) }
     }
 
-    /// Encodes a long frame on another thread. Set `convertsRecords` if `encode` converts records, which is slow.
+    /// Encodes a long frame on another thread.
     func encodeAside(
-        convertsRecords: Bool = false, _ encode: @escaping @Sendable () throws -> FrameParts
+        _ encode: @escaping @Sendable () throws -> FrameParts
     ) -> EventLoopFuture<FrameParts> {
         let done = self.loop.makePromise(of: FrameParts.self)
-        let queue = convertsRecords ? Self.aside : Self.frames
-        queue.async { done.completeWith(Result { try encode() }) }
+        Self.frames.async { done.completeWith(Result { try encode() }) }
         return done.futureResult
     }
 

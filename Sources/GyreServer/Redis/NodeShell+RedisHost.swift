@@ -21,9 +21,7 @@ extension NodeShell: RedisHost {
     var majority: Int { self.node.quorum.majority }
     var nodesNeeded: Int { self.withNode { $0.readsOne(in: Database.buckets[0]) ? 1 : $0.quorum.reads } }
 
-    func hasLink(to node: NodeID, format: FormatVersion) -> Bool {
-        self.links[node].map { $0.format >= format } ?? false
-    }
+    func hasLink(to node: NodeID) -> Bool { self.links[node] != nil }
     func isMember(_ node: NodeID) -> Bool { self.member(node)?.state != .removed }
 
     var ringMembers: [NodeID] { self.node.ring.members.map(\.node) }
@@ -65,7 +63,6 @@ extension NodeShell: RedisHost {
     func renew(_ lock: RequestID) { self.deliver(.renew(lock)) }
     func reportChanges(for span: TimeSpan) { self.deliver(.notify(span)) }
     func reportStoredChanges(_ isOn: Bool) { self.deliver(.reportStored(isOn)) }
-    func allMembersRead(_ format: FormatVersion) -> Bool { self.node.allMembersRead(format) }
 
     func schedule(after span: TimeSpan, _ body: @escaping () -> Void) -> () -> Void {
         self.loop.assumeIsolated().scheduleTask(in: .nanoseconds(span.nanoseconds)) {
@@ -74,9 +71,8 @@ extension NodeShell: RedisHost {
         }.cancel
     }
 
-    func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?, format: FormatVersion) {
-        for link in node.map({ self.links[$0].map { [$0] } ?? [] }) ?? self.links.all
-        where link.format >= format {
+    func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?) {
+        for link in node.map({ self.links[$0].map { [$0] } ?? [] }) ?? self.links.all {
             if !link.send(.published(channel: channel, message: message)) { self.counters.peerMessagesDropped += 1 }
         }
     }

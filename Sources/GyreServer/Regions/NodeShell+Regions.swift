@@ -45,7 +45,7 @@ extension NodeShell {
             self.redis.executor.replay(request) { self.deliver(.link(.replayed(tag, $0))) }
         case .dial(let address):
             guard self.stop == nil else { return }
-            let link = RegionLink(self, dialled: address, version: self.identity.format.rawValue)
+            let link = RegionLink(self, dialled: address)
             self.connect(link, to: address, encryptedBy: self.encryption(to: address), timeout: .seconds(3)) {
                 link.end(self.fault(of: $0, at: address).reason)
             }
@@ -91,7 +91,7 @@ extension NodeShell {
                 ("gyre_region_waiting_bytes", Double(link.waitingBytes)),
                 ("gyre_region_connected", link.fault.isEmpty ? 1 : 0),
                 ("gyre_region_incoming_lag_seconds", incomingLag),
-                ("gyre_region_filling", link.isFilling == true ? 1 : 0),
+                ("gyre_region_filling", link.isFilling ? 1 : 0),
             ]
             var meter =
                 self.regions.meters[link.region] ?? (

@@ -28,14 +28,15 @@ final class RegionLink: ChannelInboundHandler {
     private var decoder: FrameDecoder
     private var greeting = ForeignGreeting()
     private var security = ConnectionSecurity(isEncrypted: false)
-    private var version: UInt16
     private var output = ByteBuffer()
     private var unsentBytes = 0
     private var isOver = false
 
-    init(_ shell: NodeShell, dialled: PeerAddress?, version: UInt16) {
+    init(_ shell: NodeShell, dialled: PeerAddress?) {
         shell.regions.lastNumber += 1
-        (self.shell, self.dialled, self.version, self.number) = (shell, dialled, version, shell.regions.lastNumber)
+        self.shell = shell
+        self.dialled = dialled
+        self.number = shell.regions.lastNumber
         self.decoder = FrameDecoder(handshakeDone: dialled == nil)
         self.deadline = shell.now.instant.advanced(by: shell.limits.handshakeTimeout)
         shell.regions.links[self.number] = self
@@ -53,7 +54,8 @@ final class RegionLink: ChannelInboundHandler {
     func channelActive(context: ChannelHandlerContext) {
         guard self.context == nil, !self.isOver else { return context.close(promise: nil) }
         self.context = context
-        self.write(.hello(Hello(protocolVersion: self.version, cluster: self.shell.identity.cluster, role: .region)))
+        let cluster = self.shell.identity.cluster
+        self.write(.hello(Hello(protocolVersion: WireLimits.protocolVersion, cluster: cluster, role: .region)))
     }
 
     func channelInactive(context: ChannelHandlerContext) {
@@ -92,14 +94,12 @@ final class RegionLink: ChannelInboundHandler {
     private func take(_ frame: Frame) {
         switch frame {
         case .peer(let message): self.shell.deliver(.link(.received(self.number, message)))
-        case .helloReply(.welcome(let version, _, _)):
-            self.version = version
+        case .helloReply(.welcome(let version, let cluster, let node)):
+            let welcome = Welcome(protocolVersion: version, cluster: cluster, node: node)
+            if let reason = welcome.versionObjection { return self.end("the remote node \(reason)") }
             self.decoder.completeHandshake()
             self.shell.deliver(.link(.opened(self.number, dialled: self.dialled)))
-        case .helloReply(.refused(let reason)):
-            self.end(
-                reason.hasPrefix("unreadable frame")
-                    ? "the remote node does not support regions; upgrade it to 0.10.0 or later" : reason)
+        case .helloReply(.refused(let reason)): self.end(reason)
         case .hello, .helloReply, .request, .response, .batch: self.end("the remote node sent an unexpected frame")
         }
     }
@@ -113,8 +113,8 @@ final class RegionLink: ChannelInboundHandler {
     func send(_ message: PeerMessage) {
         if case .published = message, self.unsentBytes + self.output.readableBytes > Self.messageBytesMax {
             self.shell.counters.peerMessagesDropped += 1
-        } else if let known = message.downgraded(to: FormatVersion(rawValue: self.version)) {
-            self.write(.peer(known))
+        } else {
+            self.write(.peer(message))
         }
     }
 

@@ -108,7 +108,7 @@ extension AdminRequest {
         case .bucketShow(let name), .bucketSet(let name, _): name.bytes
         case .clear(let clear): clear.bucket
         case .operate(let request): request.name.bucket
-        case .status, .repair, .repairCounts, .repairCancel, .bucketList, .ring, .compare, .cut, .moment, .access,
+        case .status, .repair, .repairCounts, .repairCancel, .bucketList, .ring, .cut, .moment, .access,
             .login,
             .transact, .inquire, .relay:
             nil
@@ -125,7 +125,7 @@ extension AdminRequest {
             [.changeSettings, .userTable, .changeRegions, .strictRedisOn, .strictRedisOff, .acceptLoss].contains(
                 inquiry.topic)
         case .relay(_, let request): request.isChange
-        case .status, .locate, .explain, .repairCounts, .bucketList, .bucketShow, .compare, .cut,
+        case .status, .locate, .explain, .repairCounts, .bucketList, .bucketShow, .cut,
             .moment,
             .access(.mode), .access(.users), .access(.user), .login, .transact, .operate:
             false
@@ -150,7 +150,7 @@ extension AdminRequest {
         case .ring(.takePlace), .ring(.takeOver): "replace"
         case .ring(.withdraw), .ring(.cancel): "cancel"
         case .ring(.replicas(let count)): "replicas \(count)"
-        case .compare, .cut: "backup"
+        case .cut: "backup"
         case .moment: "moment"
         case .clear: "clear"
         case .access(.mode): "auth show"

@@ -15,7 +15,6 @@ import NIOCore
 /// - 7 bucket show: counted bucket
 /// - 8 bucket set: counted bucket, list (≤ 32) of bucket changes
 /// - 9 list: optional counted bucket (≤ 255), counted prefix (≤ 4,096), position, u32 limit
-/// - 10 compare: u32 partition, exchange question (type 1 to 4, or 7)
 /// - 11 moment: optional u64 hybrid time
 /// - 12 clear: counted bucket (≤ 255), counted prefix (≤ 4,096), moment, position, optional end position
 /// - 13 access: access request
@@ -40,9 +39,6 @@ import NIOCore
 /// - id: u64 client, u64 sequence
 /// - seen: type 1 (given) followed by a context, type 2 (overwrite) or type 3 (blind)
 /// - moment: context of the first dots that have not been issued, u64 hybrid time
-///
-/// Request 10, its response 9, and timestamps in the puts of clients were added without a new version. Only
-/// `gyre backup` and `gyre restore` send them, and an older node closes the connection when it receives one.
 extension ClientRequest {
     private enum Kind {
         // On the wire; never renumber.
@@ -60,7 +56,6 @@ extension ClientRequest {
         static let bucketSet: UInt8 = 8
         static let ring: UInt8 = 0x20
         static let list: UInt8 = 9
-        static let compare: UInt8 = 10
         static let moment: UInt8 = 11
         static let clear: UInt8 = 12
         static let access: UInt8 = 13
@@ -71,7 +66,7 @@ extension ClientRequest {
         static let relay: UInt8 = 0x23
         static let operate: UInt8 = 0x24
         static let cut: UInt8 = 0x25
-        // Since `FormatVersion.openPromises`. These have the layout of `put` or `delete`. They are separate kinds
+        // These have the layout of `put` or `delete`. They are separate kinds
         // because no flag bit is free.
         static let putIfUnchanged: UInt8 = 0x26
         static let delegablePut: UInt8 = 0x27
@@ -127,10 +122,6 @@ extension ClientRequest {
         case .ring(let request):
             buffer.writeInteger(Kind.ring)
             request.encode(into: &buffer)
-        case .compare(let partition, let question):
-            buffer.writeInteger(Kind.compare)
-            buffer.writeInteger(partition)
-            try question.encode(into: &buffer)
         case .moment(let date):
             buffer.writeInteger(Kind.moment)
             buffer.writeFlag(date != nil)
@@ -197,9 +188,6 @@ extension ClientRequest {
             self = .admin(.bucketSet(name, try BucketChange.list(decoding: &buffer)))
         case Kind.ring: self = .admin(.ring(try RingRequest(decoding: &buffer)))
         case Kind.list: self = .list(try ListRequest(decoding: &buffer))
-        case Kind.compare:
-            let partition = try buffer.readFixed(as: UInt32.self)
-            self = .admin(.compare(partition: partition, try ExchangeQuestion(decoding: &buffer)))
         case Kind.moment:
             let date = try buffer.readFlag() ? HybridTime(rawValue: try buffer.readFixed()) : nil
             self = .admin(.moment(after: date))
@@ -241,13 +229,12 @@ extension PutRequest {
         // On the wire; never renumber.
         static let ifAbsent: UInt8 = 0x01
         static let timeToLive: UInt8 = 0x02
-        /// Sent in puts that are forwarded to nodes of `FormatVersion.locks` or later, and by `gyre restore`.
+        /// Sent in puts that are forwarded, and by `gyre restore`.
         static let time: UInt8 = 0x04
-        /// Sent only to nodes of `FormatVersion.safeguards` or later.
         static let skipsClientLimits: UInt8 = 0x20
-        /// The two bits of the `DiskNeed`, from `FormatVersion.safeguards` on.
+        /// The two bits of the `DiskNeed`.
         static let diskNeed: UInt8 = 0x18
-        /// Only from node to node, from `FormatVersion.ballots` on. `plainSet` needs `proposal`.
+        /// Only from node to node. `plainSet` needs `proposal`.
         static let proposal: UInt8 = 0x40
         static let plainSet: UInt8 = 0x80
     }

@@ -15,7 +15,6 @@ import NIOCore
 /// - 7 buckets: u8 N, u8 R, u8 W, bucket records. From version 20 on, then for each record: flag `sloppy`, u8
 ///   `StrictGuarantee`.
 /// - 8 listed: list (≤ 14,096) of counted names (≤ 4,096), optional position
-/// - 9 compared: exchange answer
 /// - 10 moment: moment
 /// - 11 cleared: varint number of keys, optional position
 /// - 12 access: u8 mode, list (≤ 4,096) of users
@@ -39,7 +38,6 @@ extension ClientResponse {
         static let buckets: UInt8 = 7
         static let ring: UInt8 = 0x20
         static let listed: UInt8 = 8
-        static let compared: UInt8 = 9
         static let moment: UInt8 = 10
         static let cleared: UInt8 = 11
         static let access: UInt8 = 12
@@ -89,9 +87,6 @@ extension ClientResponse {
         case .listed(let page):
             buffer.writeInteger(Kind.listed)
             try page.encode(into: &buffer)
-        case .compared(let answer):
-            buffer.writeInteger(Kind.compared)
-            try answer.encode(into: &buffer)
         case .cut(let response):
             buffer.writeInteger(Kind.cut)
             try response.encode(into: &buffer)
@@ -136,7 +131,6 @@ extension ClientResponse {
         case Kind.buckets: self = .buckets(try BucketReport(decoding: &buffer))
         case Kind.ring: self = .ring(try RingReport(decoding: &buffer))
         case Kind.listed: self = .listed(try ListedNames(decoding: &buffer))
-        case Kind.compared: self = .compared(try ExchangeAnswer(decoding: &buffer))
         case Kind.cut: self = .cut(try CutResponse(decoding: &buffer))
         case Kind.moment: self = .moment(try Moment(decoding: &buffer))
         case Kind.cleared: self = .cleared(try ClearedKeys(decoding: &buffer))

@@ -21,7 +21,7 @@ import GyreMessages
 /// - busy lock, conflict: *exists*
 /// - read-only bucket, long list, missing segment, unexpected response: *bad request* with a fixed reason
 ///
-/// The reason for a read-only bucket ends with the name of its home region. Since format 23, this is followed by
+/// The reason for a read-only bucket ends with the name of its home region. This is followed by
 /// `; bucket ` and the name of the bucket as UTF-8, with `?` in place of each control character.
 extension Failure {
     private enum Kind {
@@ -38,7 +38,7 @@ extension Failure {
         static let denied: UInt8 = 10
     }
 
-    /// Fixed reasons that identify a cause. Programs of all versions compare them, so they must never change.
+    /// Fixed reasons that identify a cause. The previous release compares them, so they cannot change.
     private enum Reason {
         static let longList = "the list has passed 32 MiB and lies in segments; read it with LRANGE of a Redis client"
         static let missingSegment =
@@ -46,15 +46,11 @@ extension Failure {
         static let notAtomic =
             "the transaction cannot be atomic while a node is down or runs an older version (see 'gyre status'); "
             + "nothing was changed"
-        /// The reason that earlier versions send for `notAtomic`.
-        static let formerNotAtomic =
-            "the transaction cannot be atomic while nodes run an older version or are down (see gyre status); "
-            + "nothing was changed"
         static let unexpectedResponse = "the node answered something else"
         static let home = "the bucket is read-only here: its home is region "
         static let movingHome = "the bucket is read-only here: its home is moving to region "
         static let removedHome = "the bucket is read-only here: its home is the removed region "
-        /// Separates the region from the bucket, since `FormatVersion.regionReplay`. The name of a region has no semicolon.
+        /// Separates the region from the bucket. The name of a region has no semicolon.
         static let bucket = "; bucket "
     }
 
@@ -127,7 +123,7 @@ extension Failure {
             self = .longList
         } else if reason == Reason.missingSegment {
             self = .missingSegment
-        } else if reason == Reason.notAtomic || reason == Reason.formerNotAtomic {
+        } else if reason == Reason.notAtomic {
             self = .notAtomic
         } else if reason == Reason.unexpectedResponse {
             self = .unexpectedResponse

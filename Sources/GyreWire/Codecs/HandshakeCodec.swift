@@ -6,6 +6,12 @@ import NIOCore
 // The payloads of `Hello` and `HelloReply` never change, because nodes of different versions use them to negotiate a
 // common version. Later versions add new kinds of role and reply, or send more after the handshake.
 
+extension WireLimits {
+    /// The newest protocol version that this code supports. `Hello` carries it, and a connection uses the lower version
+    /// of its two sides.
+    package static let protocolVersion = FormatVersion.current.rawValue
+}
+
 /// The role on the wire, by type:
 ///
 /// - 1 client: text name (≤ 255)

@@ -6,7 +6,6 @@ import NIOCore
 ///
 /// - 1 list: u64 round, u64 view, u64 first token, u32 maximum count
 /// - 2 listed: u64 round, list (≤ 65,536) of (u64 token, u64 digest), u64 last token
-/// - 3 finish: u64 round
 /// - 4 marker: u64 round
 /// - 5 quiet: u64 round
 /// - 6 drop: u64 round, list of (u64 token, u64 digest)
@@ -17,12 +16,11 @@ extension TombstoneMessage {
         // On the wire; never renumber.
         static let list: UInt8 = 1
         static let listed: UInt8 = 2
-        static let finish: UInt8 = 3
         static let marker: UInt8 = 4
         static let quiet: UInt8 = 5
         static let drop: UInt8 = 6
         static let refused: UInt8 = 7
-        static let finishFor: UInt8 = 8
+        static let finish: UInt8 = 8
     }
 
     private var kind: UInt8 {
@@ -30,7 +28,6 @@ extension TombstoneMessage {
         case .list: Kind.list
         case .listed: Kind.listed
         case .finish: Kind.finish
-        case .finishFor: Kind.finishFor
         case .marker: Kind.marker
         case .quiet: Kind.quiet
         case .drop: Kind.drop
@@ -50,8 +47,8 @@ extension TombstoneMessage {
         case .listed(_, let marks, let last):
             try Self.encode(marks, into: &buffer)
             buffer.writeInteger(last.rawValue)
-        case .drop(_, let marks), .finishFor(_, let marks): try Self.encode(marks, into: &buffer)
-        case .finish, .marker, .quiet, .refused: break
+        case .drop(_, let marks), .finish(_, let marks): try Self.encode(marks, into: &buffer)
+        case .marker, .quiet, .refused: break
         }
     }
 
@@ -75,8 +72,7 @@ extension TombstoneMessage {
         case Kind.listed:
             let marks = try Self.marks(&buffer)
             self = .listed(round: round, marks: marks, last: Token(rawValue: try buffer.readFixed()))
-        case Kind.finish: self = .finish(round: round)
-        case Kind.finishFor: self = .finishFor(round: round, marks: try Self.marks(&buffer))
+        case Kind.finish: self = .finish(round: round, marks: try Self.marks(&buffer))
         case Kind.marker: self = .marker(round: round)
         case Kind.quiet: self = .quiet(round: round)
         case Kind.drop: self = .drop(round: round, marks: try Self.marks(&buffer))

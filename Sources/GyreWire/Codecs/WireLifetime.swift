@@ -1,6 +1,6 @@
 import GyreBase
 
-/// The lifetime of a value in a put or a transaction: a varint TTL in ms. From `FormatVersion.exactExpiry` on, the
+/// The lifetime of a value in a put or a transaction: a varint TTL in ms. The
 /// varint 2⁶⁴ − 2 and a varint expiry in ms since 1970 may precede it.
 struct WireLifetime {
     /// No client sends this as a TTL, because it exceeds the range of `Int64`.

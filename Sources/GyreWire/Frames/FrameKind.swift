@@ -104,9 +104,6 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
 
 /// The limits of the protocol. Decoders check them before they allocate memory, and encoders check them too.
 package enum WireLimits {
-    /// The newest protocol version that this code supports. `Hello` carries it, and a connection uses the lower version
-    /// of its two sides.
-    package static let protocolVersion = FormatVersion.newest.rawValue
     /// The tag of the unsolicited response that a node sends when it stops. It tells the client that no unanswered
     /// request was executed.
     package static let goodbyeTag = UInt64.max

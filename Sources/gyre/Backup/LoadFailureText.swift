@@ -54,7 +54,7 @@ extension GyreError {
     fileprivate var reason: String {
         if self.isReadOnly { return self.message }
         switch self.code {
-        case .tooLarge: return "\(self.message); if any node runs a version before 0.11.0, upgrade it first"
+        case .tooLarge: return self.message
         case .overloaded, .connectionLost:
             return "\(self.message); for a large value, each node needs a --memory of more than twice its size"
         default: return self.causeText

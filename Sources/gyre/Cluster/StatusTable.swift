@@ -71,7 +71,7 @@ extension StatusSummary {
         let whole = table(Self.columns, isShort: false)
         let notes: [String?] = [
             self.clusterID.map { "cluster ID \($0)" }, self.regions.text, self.versions, self.staleSettings,
-            self.transactions, self.strictness.text,
+            self.strictness.text,
         ]
         let versions =
             (notes + self.notes.map { "note: \($0)" } + [self.deletions, self.openness]).compactMap { $0 }

@@ -95,7 +95,7 @@ struct SettingsCommand: AsyncParsableCommand {
 
         func run() async throws {
             let given = try self.names.map(SettingsCommand.changeable)
-            // A reset without names skips hold-format: turning it off cannot be undone, and older nodes do not know it.
+            // A reset without names skips hold-format, because turning it off cannot be undone.
             let names = SettingsChange.Name.allCases.filter { given.isEmpty ? $0 != .holdFormat : given.contains($0) }
             try await self.chosen.change(names.map { SettingsChange.Item($0, .atStart) }, self.cluster)
         }

@@ -36,7 +36,6 @@ struct TableImport {
         let work = Self(
             command: command, cluster: try await RedisDatabases(client),
             bucket: try await client.bucket(command.table.bucket))
-        try await work.cluster.checkNodes()
         var (planned, tally) = (0, ImportTally())
         tally.hasDatabases = false
         var failures = LoadFailures()

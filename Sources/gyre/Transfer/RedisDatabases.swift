@@ -60,16 +60,6 @@ final class RedisDatabases: Sendable {
         return min(self.date.wall.milliseconds + passed, WallTime.current.milliseconds)
     }
 
-    /// Throws if a node does not support `format`. Replacing whole values works only if all nodes merge them by the
-    /// same rules.
-    func checkNodes(for format: FormatVersion = .streams) async throws {
-        guard case .status(let status) = try await self.call([.admin(.status)])[0] else { return }
-        if let late = status.members.map(\.record).first(where: { $0.state != .removed && $0.format < format }) {
-            throw CommandFailure(
-                .usage, "node \(late.name) runs an older version of Gyre; upgrade all nodes before importing")
-        }
-    }
-
     func checkBucket(of database: Int) async throws {
         let name = String(buffer: Database.buckets[database])
         guard
@@ -187,7 +177,6 @@ final class RedisDatabases: Sendable {
     func store(long list: Collection, _ name: ObjectName, expiry: UInt64?, over version: KeyVersion, mode: LoadMode)
         async throws
     {
-        try await self.checkNodes(for: .segments)
         var sealing = Sealing(list)
         try await self.client.store(list: name, families: [name.token.rawValue], at: self.now) { writes in
             while case let id = SegmentID(family: name.token.rawValue, number: .random(in: 0 ... .max)),

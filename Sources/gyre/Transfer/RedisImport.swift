@@ -64,7 +64,6 @@ final class RedisImport {
         self.command = command
         self.meter = meter
         self.cluster = try await RedisDatabases(client)
-        try await self.cluster.checkNodes()
         if let address {
             self.server = try await SourceServer(address, timeout: command.redis.sourceTimeout.duration) { reason in
                 meter.show { _ in "waiting: \(reason)" }

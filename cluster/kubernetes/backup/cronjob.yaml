@@ -33,7 +33,7 @@ spec:
             seccompProfile: { type: RuntimeDefault }
           containers:
             - name: backup
-              image: gyre:0.26.0
+              image: gyre:0.27.0
               command: [/usr/bin/gyre, backup, $(BACKUP_DESTINATION), --keep-daily, "14", --max-age, 26h]
               # The secret has BACKUP_DESTINATION and the AWS_ variables. For a cluster with TLS and authentication, it
               # also has GYRE_TLS_CA, GYRE_USER and GYRE_SECRET.

@@ -199,11 +199,8 @@ final class BlockedClients {
     func receive(_ message: ByteBuffer) {
         guard let announcement = WaiterAnnouncement(decoding: message) else { return }
         let host = self.service.host
-        var hasWaiterLeft = false
-        if let waiter = announcement.waiter {
-            hasWaiterLeft = self.remoteWaiters.update(
-                waiter, on: announcement.name, peerCount: host.peerCount, at: host.instant)
-        }
+        let hasWaiterLeft = self.remoteWaiters.update(
+            announcement.waiter, on: announcement.name, peerCount: host.peerCount, at: host.instant)
         if announcement.isFilled {
             self.wakeAfterFill(announcement.name)
         } else if hasWaiterLeft {

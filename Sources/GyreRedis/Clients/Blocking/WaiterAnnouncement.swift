@@ -14,8 +14,7 @@ struct WaiterAnnouncement {
     }
 
     let name: ObjectName
-    /// Nil in announcements from older versions, which contain only the name of a filled key.
-    let waiter: Waiter?
+    let waiter: Waiter
     /// Whether the key may have an element.
     let isFilled: Bool
 
@@ -27,24 +26,18 @@ struct WaiterAnnouncement {
 
     init?(decoding message: ByteBuffer) {
         var reader = ByteReader(message)
-        guard let name = try? ObjectName(decoding: &reader) else { return nil }
-        self.name = name
-        if let node = try? reader.readFixed(as: UInt64.self), let since = try? reader.readFixed(as: UInt64.self) {
-            self.waiter = Waiter(node: node, since: since)
-        } else {
-            self.waiter = nil
-        }
-        self.isFilled = (try? reader.readFixed(as: UInt8.self)) != 0
+        guard let name = try? ObjectName(decoding: &reader), let node = try? reader.readFixed(as: UInt64.self),
+            let since = try? reader.readFixed(as: UInt64.self), let isFilled = try? reader.readFixed(as: UInt8.self)
+        else { return nil }
+        self.init(name, waiter: Waiter(node: node, since: since), isFilled: isFilled != 0)
     }
 
     var encoded: ByteBuffer {
         var writer = ByteWriter()
         self.name.encode(into: &writer)
-        if let waiter = self.waiter {
-            writer.writeInteger(waiter.node)
-            writer.writeInteger(waiter.since)
-            writer.writeInteger(self.isFilled ? 1 as UInt8 : 0)
-        }
+        writer.writeInteger(self.waiter.node)
+        writer.writeInteger(self.waiter.since)
+        writer.writeInteger(self.isFilled ? 1 as UInt8 : 0)
         return writer.finish()
     }
 }

@@ -22,9 +22,6 @@ import NIOCore
 /// If *next* is not 0, it is the receiver's turn to pop. The value is then the *since* of the next node in line, or 2⁶⁴
 /// − 1 if there is none. The receiver answers with type 6 at once, and with type 1 after its read. It also sends type 2
 /// if it leaves elements.
-///
-/// Messages on this channel from older peers are dropped, because those peers forward anything that a client publishes
-/// on it.
 enum WaiterMessage: Equatable {
     /// Describes the sender's clients that wait for a key.
     struct Registration: Equatable {

@@ -26,20 +26,20 @@ final class WaiterRegistrations {
     /// Whether reports go to the owners of a key instead of to all nodes.
     private(set) var usesOwners = false
     /// Whether this node registers its clients at the owners. It does so whenever another node may be using the owners,
-    /// even if `usesOwners` is false here because of a link to an older node, or because the cluster has just shrunk.
+    /// even if `usesOwners` is false here because the cluster has just shrunk.
     private(set) var isActive = false
     private var activeUntil = Instant.start
     private var routingStamp: UInt64 = 0
 
     init(_ service: RedisService) { self.service = service }
 
-    /// Updates `usesOwners` and `isActive` from the cluster's size and links. Returns whether an owner may lack the
+    /// Updates `usesOwners` and `isActive` from the cluster's size. Returns whether an owner may lack the
     /// registrations of this node.
     func review(hasNewLink: Bool) -> Bool {
         let host = self.service.host
         let now = host.instant
         let isLarge = self.service.isLargeCluster
-        self.usesOwners = isLarge && self.service.links.older.isEmpty
+        self.usesOwners = isLarge
         if isLarge { self.activeUntil = now.advanced(by: WaiterRegistry.lease) }
         let wasActive = self.isActive
         self.isActive = now < self.activeUntil

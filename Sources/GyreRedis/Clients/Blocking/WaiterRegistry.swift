@@ -88,7 +88,7 @@ final class WaiterRegistry {
         let now = self.service.host.instant
         self.filledAt[token % Self.fillSlots] = now
         if now < self.overflowsUntil {
-            for node in self.service.links.current + [self.service.host.nodeID] {
+            for node in self.service.linkedPeers + [self.service.host.nodeID] {
                 self.service.send(.wake(name, nextSince: nil), to: node)
             }
         }

@@ -18,7 +18,8 @@ extension TraceHash {
             self.record(response)
         case .persist(let members): self.record(2, UInt64(members.count))
         case .notePlace(let node): self.record(3, node?.rawValue ?? 0)
-        case .keepFormat(let format): self.record(4, UInt64(format.rawValue))
+        case .keepFormat(let isCurrent):
+            self.record(4, UInt64((isCurrent ? FormatVersion.current : .previous).rawValue))
         case .keepClusterID(let id, let peers):
             self.record(5, id?.rawValue ?? 0)
             for peer in peers { self.record(peer.rawValue) }

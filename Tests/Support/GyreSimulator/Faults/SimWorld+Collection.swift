@@ -8,7 +8,7 @@ extension SimWorld {
     /// Injects the bugs that end a collection round early. When a node is told to finish its operations in flight, this
     /// forges the messages that report completion.
     func forgeAnswers(to message: PeerMessage, from leader: Int, at index: Int) throws(Violation) {
-        guard let bug = self.options.plantedBug, case .tombstones(.finishFor(let round, _)) = message else { return }
+        guard let bug = self.options.plantedBug, case .tombstones(.finish(let round, _)) = message else { return }
         let others = self.members.map(\.index).filter { $0 != index }
         switch bug {
         case .collectWithoutMarkers:

@@ -284,8 +284,7 @@ final class IdentityWorld {
                 }
                 self.store(.keep(StorageTag(rawValue: 0), document: .members, writer.finish()), at: machine)
             case .notePlace(let old): machine.replaces = old
-            case .keepFormat(let format):
-                machine.diskFormat = format
+            case .keepFormat(let isCurrent): machine.diskFormat = isCurrent ? .current : .previous
             case .keepClusterID(let id, let peers):
                 try self.checkChangeOfID(to: id, at: machine)
                 machine.clusterID = id

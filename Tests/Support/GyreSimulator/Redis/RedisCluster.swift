@@ -233,11 +233,6 @@ package final class RedisCluster {
         for machine in self.world.members { try self.start(machine.index) }
     }
 
-    /// Whether the other regions support `format`, according to the first running node.
-    package func regionsRead(_ format: FormatVersion) -> Bool {
-        self.world.witness?.incarnation?.node.regionsRead(format) ?? false
-    }
-
     /// The names of all objects and tombstones on the disks.
     package var storedNames: [ObjectName] { self.world.storedNames }
 

@@ -155,7 +155,6 @@ final class SimRedisHost: RedisHost {
     /// The node's index in the world.
     var index: Int { self.machine.index }
 
-    var diskFormat: FormatVersion { self.machine.diskFormat }
     func mergesByRules(_ name: ObjectName) -> Bool {
         self.machine.incarnation?.node.mergesByRules(in: name.bucket) ?? false
     }
@@ -207,10 +206,9 @@ final class SimRedisHost: RedisHost {
     var isNormalMember: Bool { self.machine.incarnation?.node.membership.me.state == .normal }
     var nodesNeeded: Int { self.machine.incarnation?.node.quorum.reads ?? 1 }
 
-    func hasLink(to node: NodeID, format: FormatVersion) -> Bool {
+    func hasLink(to node: NodeID) -> Bool {
         guard let index = self.world.indexByID[node] else { return false }
         return self.world.connections.number(at: self.machine.index, to: index) != 0
-            && min(self.world.nodes[index].format, self.machine.format) >= format
     }
 
     func isMember(_ node: NodeID) -> Bool {
@@ -232,10 +230,10 @@ final class SimRedisHost: RedisHost {
         return { isCancelled = true }
     }
 
-    func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?, format: FormatVersion) {
+    func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?) {
         self.world.told?.published.append((self.machine.index, channel, message))
         let candidates = node.map { [$0] } ?? self.peers.map(\.id)
-        for peer in candidates where self.hasLink(to: peer, format: format) {
+        for peer in candidates where self.hasLink(to: peer) {
             self.later { () throws(Violation) in
                 try self.world.send(.published(channel: channel, message: message), from: self.machine.index, to: peer)
             }
@@ -256,9 +254,6 @@ final class SimRedisHost: RedisHost {
 
     func reportChanges(for span: TimeSpan) { self.feed(.notify(span)) }
     func reportStoredChanges(_ isOn: Bool) { self.feed(.reportStored(isOn)) }
-    func allMembersRead(_ format: FormatVersion) -> Bool {
-        self.machine.incarnation?.node.allMembersRead(format) ?? false
-    }
     func bounded(_ response: ClientResponse) -> ClientResponse { response }
     func expect(values: Int, inPlaceOf old: Int) {}
     func record(_ operation: OperationKind, _ response: ClientResponse?, isError: Bool, bytes: Int, took span: TimeSpan)

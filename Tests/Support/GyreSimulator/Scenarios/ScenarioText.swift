@@ -27,7 +27,7 @@ enum ScenarioText {
             return "compared \(counts.compared) of \(counts.planned), differed \(counts.keysDiffering), "
                 + "repaired \(counts.keysRepaired), failed \(counts.failed)\(missing)\(isOver ? ", over" : "")"
         case .ring(let report): return "under way since version \(report.state.version)"
-        case .status, .location, .explained, .buckets, .listed, .compared, .cut, .moment, .cleared, .access, .inquired,
+        case .status, .location, .explained, .buckets, .listed, .cut, .moment, .cleared, .access, .inquired,
             .operated:
             return "an answer of another kind"
         case nil: return "no answer" + (isWrite ? "; it may have happened" : "")

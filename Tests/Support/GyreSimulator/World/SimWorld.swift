@@ -435,7 +435,7 @@ final class SimWorld {
                     .connect(from: index, to: target, fromIncarnation: self.nodes[index].incarnationNumber), after: span
                 )
             case .notePlace(let old): self.nodes[index].notePlace(of: old)
-            case .keepFormat(let format): try self.keepFormat(format, at: index)
+            case .keepFormat(let isCurrent): try self.keepFormat(isCurrent ? .current : .previous, at: index)
             case .keepClusterID(let id, let peers): self.keepClusterID(id, peers: peers, at: index)
             case .visit(let step): if try self.onStep(step, at: index) { return }
             case .event(.left):

@@ -28,17 +28,15 @@ struct FormatSummary {
         self.readByAll = least
         self.holders = members.filter(\.holdsFormat).map(\.name)
         self.diskFormat = disk
-        self.isFinal =
-            self.holders.isEmpty
-            && FormatVersion.between(least, newest.format).contains { $0.diskUpgrade == .automatic }
+        self.isFinal = self.holders.isEmpty && least < newest.format
         self.older = members.filter { Self.isOlder($0.softwareVersion, $0.format, than: newest) }
         self.late = members.filter { $0.format < newest.format }
-        let needed = max(disk, .unversioned)
-        self.oldest = needed.firstRelease.flatMap { Self.isOlder($0, needed, than: newest) ? ($0, needed) : nil }
+        let needed = max(disk, .previous)
+        let release = needed == .previous ? FormatVersion.previousRelease : FormatVersion.currentRelease
+        self.oldest = needed <= .current && Self.isOlder(release, needed, than: newest) ? (release, needed) : nil
     }
 
-    /// Whether `version` and `format` are older than those of `other`. Formats are compared first, because builds with
-    /// several different formats all report version 0.1.0.
+    /// Whether `version` and `format` are older than those of `other`. Formats are compared first.
     private static func isOlder(_ version: String, _ format: FormatVersion, than other: MemberRecord) -> Bool {
         func numbers(_ version: String) -> [Int] { version.split(separator: ".").map { Int($0) ?? 0 } }
         guard format == other.format else { return format < other.format }
@@ -51,9 +49,10 @@ struct FormatSummary {
         guard !sentences.isEmpty else { return nil }
         var text = sentences.joined(separator: ". ")
         guard let (version, format) = self.oldest else {
-            return "\(text). A rollback to an older version is not possible"
+            // This version does not know the releases that a cluster of the previous release can go back to.
+            return self.diskFormat < .current ? text : "\(text). A rollback to an older version is not possible"
         }
-        text += ". You can roll back to \(version)" + (format > .unversioned ? " (format \(format))" : "")
+        text += ". You can roll back to \(version) (format \(format))"
         return self.isFinal ? "\(text), but only until the last node is upgraded" : text
     }
 
