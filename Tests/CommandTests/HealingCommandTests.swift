@@ -16,9 +16,9 @@ struct HealingCommandTests {
             RefusedCase("repair --watch nonsense", word: "nonsense"),
             RefusedCase("repair --cancel 0000000000000000-0000000000000001", word: "invalid repair ID"),
             RefusedCase("repair --partition -1", word: "partition"),
-            RefusedCase("put k v --strict --pw 1", word: "--strict"),
-            RefusedCase("delete k --strict --pw 1", word: "--strict"),
-            RefusedCase("get k --strict --pr 1", word: "--strict"),
+            RefusedCase("put k v --owners-only --pw 1", word: "--owners-only"),
+            RefusedCase("delete k --owners-only --pw 1", word: "--owners-only"),
+            RefusedCase("get k --owners-only --pr 1", word: "--owners-only"),
             RefusedCase("explain k --node 127.0.0.1:1", code: 69, word: "noNodeReachable"),
             RefusedCase("repair --node 127.0.0.1:1", code: 69, word: "noNodeReachable"),
         ])
@@ -109,9 +109,9 @@ struct HealingCommandTests {
     @Test("a strict put of one node that is its own primary succeeds, and so do a strict get and delete")
     func strict() async throws {
         let node = try await ServedNode.start()
-        #expect(try await node.gyre(["put", "k", "v", "--strict"]).code == 0)
-        #expect(try await node.gyre(["get", "k", "--strict"]).out == "v\n")
-        #expect(try await node.gyre(["delete", "k", "--strict"]).code == 0)
+        #expect(try await node.gyre(["put", "k", "v", "--owners-only"]).code == 0)
+        #expect(try await node.gyre(["get", "k", "--owners-only"]).out == "v\n")
+        #expect(try await node.gyre(["delete", "k", "--owners-only"]).code == 0)
     }
 
     @Test("with a node down: its hints show in status and explain, strict writes are refused, its repair is lost")
@@ -157,7 +157,7 @@ struct HealingCommandTests {
         #expect(owners[0]["reachable"] as? Bool == false && owners[0]["hints_waiting"] as? Int == 1)
         #expect(explained["in_sync"] as? Bool == false)
         #expect(try await n1.gyre(["explain", key]).out.contains("n2 cannot be reached"))
-        let strict = try await n1.gyre(["put", key, "v", "--blind", "--strict", "--json"])
+        let strict = try await n1.gyre(["put", key, "v", "--blind", "--owners-only", "--json"])
         #expect(strict.code == 2)
         #expect(try strict.json["error"] as? String == "unavailable")
         let lost = try await n1.gyre(["repair", "--watch", id])

@@ -27,10 +27,7 @@ struct GetCommand: AsyncParsableCommand {
     var r: ReplicaCountText?
     @Option(help: "How many of the R replicas must be owners rather than fallback nodes (PR).") var pr:
         ReplicaCountText?
-    @Flag(
-        name: [.customLong("owners-only"), .long],
-        help: "Do not count fallback nodes toward R. This does not turn on strict mode.")
-    var strict = false
+    @Flag(help: "Do not count fallback nodes toward R. This does not turn on strict mode.") var ownersOnly = false
     @Flag(help: "Print only the bytes of the value. Exits with code 3 if there are siblings.") var raw = false
     @Flag(help: "Print the value's metadata and causal context instead of the value.") var head = false
     @OptionGroup var cluster: ClusterOptions
@@ -39,8 +36,8 @@ struct GetCommand: AsyncParsableCommand {
         guard !(self.raw && (self.head || self.cluster.json)) else {
             throw ValidationError("--raw cannot be used with --head or --json")
         }
-        guard !(self.strict && self.pr != nil) else {
-            throw ValidationError("--owners-only (--strict) and --pr cannot be used together")
+        guard !(self.ownersOnly && self.pr != nil) else {
+            throw ValidationError("--owners-only and --pr cannot be used together")
         }
     }
 
@@ -48,7 +45,7 @@ struct GetCommand: AsyncParsableCommand {
         try await self.cluster.withClient { client in
             var options = GetOptions()
             options.reads = self.r?.count ?? .standard
-            options.primaryReads = self.strict ? .matching : self.pr?.count ?? .standard
+            options.primaryReads = self.ownersOnly ? .matching : self.pr?.count ?? .standard
             options.headOnly = self.head
             let (result, members, now) = try await client.getWithMembers(try self.target.name(), options: options)
             try ValuePrinter(

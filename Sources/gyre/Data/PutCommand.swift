@@ -30,10 +30,7 @@ struct PutCommand: AsyncParsableCommand {
     @OptionGroup var quorums: QuorumOptions
     @Option(help: "How many of the W replicas must be owners rather than fallback nodes (PW).") var pw:
         ReplicaCountText?
-    @Flag(
-        name: [.customLong("owners-only"), .long],
-        help: "Do not count fallback nodes toward W. This does not turn on strict mode.")
-    var strict = false
+    @Flag(help: "Do not count fallback nodes toward W. This does not turn on strict mode.") var ownersOnly = false
     // `.unconditional` takes the next word as the value even if it begins with a dash, as one context in 64 does.
     @Option(parsing: .unconditional, help: "Causal context returned by a previous get of this key.") var context:
         String?
@@ -63,8 +60,8 @@ struct PutCommand: AsyncParsableCommand {
         guard self.quorums.r == nil || !self.blind && self.context == nil else {
             throw ValidationError("--r has no effect with --blind or --context, because the key is not read first")
         }
-        guard !(self.strict && self.pw != nil) else {
-            throw ValidationError("--owners-only (--strict) and --pw cannot be used together")
+        guard !(self.ownersOnly && self.pw != nil) else {
+            throw ValidationError("--owners-only and --pw cannot be used together")
         }
     }
 
@@ -77,7 +74,7 @@ struct PutCommand: AsyncParsableCommand {
             options.ifAbsent = self.ifAbsent
             options.reads = self.quorums.reads
             options.writes = self.quorums.writes
-            options.primaryWrites = self.strict ? .matching : self.pw?.count ?? .standard
+            options.primaryWrites = self.ownersOnly ? .matching : self.pw?.count ?? .standard
             let result = try await client.put(try self.target.name(), value: try self.bytes(), options: options)
             printWritten(result, self.target.bucket, self.target.key, json: self.cluster.json)
         }
@@ -117,18 +114,15 @@ struct DeleteCommand: AsyncParsableCommand {
     @OptionGroup var quorums: QuorumOptions
     @Option(help: "How many of the W replicas must be owners rather than fallback nodes (PW).") var pw:
         ReplicaCountText?
-    @Flag(
-        name: [.customLong("owners-only"), .long],
-        help: "Do not count fallback nodes toward W. This does not turn on strict mode.")
-    var strict = false
+    @Flag(help: "Do not count fallback nodes toward W. This does not turn on strict mode.") var ownersOnly = false
     // `.unconditional` takes the next word as the value even if it begins with a dash, as one context in 64 does.
     @Option(parsing: .unconditional, help: "Causal context returned by a previous get of this key.") var context:
         String?
     @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
-        guard !(self.strict && self.pw != nil) else {
-            throw ValidationError("--owners-only (--strict) and --pw cannot be used together")
+        guard !(self.ownersOnly && self.pw != nil) else {
+            throw ValidationError("--owners-only and --pw cannot be used together")
         }
         guard self.quorums.r == nil || self.context == nil else {
             throw ValidationError("--r has no effect with --context, because the key is not read first")
@@ -143,7 +137,7 @@ struct DeleteCommand: AsyncParsableCommand {
                 "--prefix must not be empty; to delete all keys in the bucket, run: gyre "
                     + "bucket clear \(self.bucket)")
         }
-        guard self.context == nil, self.quorums.r == nil, self.quorums.w == nil, self.pw == nil, !self.strict else {
+        guard self.context == nil, self.quorums.r == nil, self.quorums.w == nil, self.pw == nil, !self.ownersOnly else {
             throw ValidationError("--prefix cannot be used with --context, --r, --w, --pw or --owners-only")
         }
     }
@@ -157,7 +151,7 @@ struct DeleteCommand: AsyncParsableCommand {
             options.mode = try writeMode(context: self.context, blind: false)
             options.reads = self.quorums.reads
             options.writes = self.quorums.writes
-            options.primaryWrites = self.strict ? .matching : self.pw?.count ?? .standard
+            options.primaryWrites = self.ownersOnly ? .matching : self.pw?.count ?? .standard
             let result = try await client.delete(try objectName(self.bucket, key), options: options)
             printWritten(result, self.bucket, key, json: self.cluster.json)
         }

@@ -149,4 +149,4 @@ def test_a_bucket_is_made_strict_with_one_property(cluster):
     until(lambda: "strict     in force" in node.gyre("bucket", "show", "carts").stdout, "the guarantee is in force")
     assert "sloppy=on" in node.gyre("bucket", "set", "carts", "strict=off", code=64).stderr
     node.gyre("put", "--bucket=carts", "cart", "apples", "--owners-only")
-    assert node.gyre("get", "--bucket=carts", "cart", "--strict").stdout == "apples\n"
+    assert node.gyre("get", "--bucket=carts", "cart", "--owners-only").stdout == "apples\n"
