@@ -30,7 +30,6 @@ let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let coreMetrics = product("CoreMetrics", of: "swift-metrics", for: "Server")
 let lifecycle = product("ServiceLifecycle", of: "swift-service-lifecycle", for: "Server")
 let clientLifecycle = product("ServiceLifecycle", of: "swift-service-lifecycle", for: "ServiceLifecycle")
-let configuration = product("Configuration", of: "swift-configuration", for: "Server")
 let arguments = product("ArgumentParser", of: "swift-argument-parser", for: "Server")
 let httpTypes = product("HTTPTypes", of: "swift-http-types", for: "Server")
 let httpServer = product("HummingbirdCore", of: "hummingbird", for: "Server")
@@ -98,7 +97,6 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
         .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
         .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
-        .package(url: "https://github.com/apple/swift-configuration", from: "1.4.0", traits: []),
         .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.7.3"),
         .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
         .package(url: "https://github.com/apple/swift-http-types", from: "1.8.0"),
@@ -220,7 +218,7 @@ let package = Package(
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreServer", "GyreClient",
                 "GyreReports", "GyreMetrics", "GyreTracing", "GyreHTTP", "GyreBackup", "GyreSecurity",
                 "GyreTLS", "GyreInquiries", "GyreData", "GyreRedis", "GyreS3",
-                "CArguments", "CPriority", "CYAML", "CZlib", "GyreSystem", "GyreTables", arguments, configuration,
+                "CArguments", "CPriority", "CYAML", "CZlib", "GyreSystem", "GyreTables", arguments,
                 histogram, lifecycle,
                 logging,
                 coreMetrics, nioCore,

@@ -62,7 +62,7 @@ enum Arrows {
         ),
         "gyre": words(
             "GyreBase GyreCausality GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics GyreHTTP GyreS3"
-                + " GyreTracing GyreTables GyreBackup GyreSecurity GyreTLS GyreInquiries GyreData GyreRedis CArguments CYAML CZlib GyreSystem ArgumentParser Configuration Histogram ServiceLifecycle Logging CoreMetrics NIOCore NIOPosix"
+                + " GyreTracing GyreTables GyreBackup GyreSecurity GyreTLS GyreInquiries GyreData GyreRedis CArguments CYAML CZlib GyreSystem ArgumentParser Histogram ServiceLifecycle Logging CoreMetrics NIOCore NIOPosix"
         ).union(platform),
     ]
 

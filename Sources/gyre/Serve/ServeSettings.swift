@@ -1,5 +1,5 @@
 import ArgumentParser
-import Configuration
+import FoundationEssentials
 import GyreInquiries
 import GyreMembership
 
@@ -24,9 +24,8 @@ final class ServeSettings {
 
     /// The origin of each setting that has been read.
     private(set) var origins: [String: SettingOrigin] = [:]
-    private var readers = [
-        (SettingOrigin.environment, ConfigReader(provider: EnvironmentVariablesProvider().prefixKeys(with: "gyre")))
-    ]
+    private let environment = ProcessInfo.processInfo.environment
+    private var fileValues: [String: YAMLSettings.Value] = [:]
     private var ignoredVariables: Set<String> = []
     /// For each setting that the environment sets under an alias, that alias.
     private var aliasesInEnvironment: [String: String] = [:]
@@ -46,7 +45,7 @@ final class ServeSettings {
                     "\(file): '\(alias)' and '\(name)' are the same setting but have different values; remove one")
             }
         }
-        self.readers.append((.file, Self.reader(of: values)))
+        self.fileValues = values
     }
 
     /// Makes GYRE_R and GYRE_W count as GYRE_READS and GYRE_WRITES.
@@ -60,14 +59,12 @@ final class ServeSettings {
                     .usage, "GYRE_\(short) and GYRE_\(long) are the same setting but have different values; unset one")
             }
             self.aliasesInEnvironment[name] = alias
-            self.readers.insert((.environment, Self.reader(of: [name: .string(value)])), at: 0)
         }
     }
 
-    private static func reader(of settings: [String: ConfigContent]) -> ConfigReader {
-        let values = settings.map { name, content in (AbsoluteConfigKey([name]), ConfigValue(content, isSecret: false))
-        }
-        return ConfigReader(provider: InMemoryProvider(values: Dictionary(uniqueKeysWithValues: values)))
+    /// The environment variable that a setting is read from.
+    private func variable(of name: String) -> String {
+        "GYRE_" + EnvironmentNames.spelt(self.aliasesInEnvironment[name] ?? name)
     }
 
     /// Makes later lookups of a setting ignore its environment variable.
@@ -78,29 +75,30 @@ final class ServeSettings {
 
     /// Reads a setting as a string.
     func text(_ flag: String?, _ name: String) -> String? {
-        self.first(flag, name) { $0.string(forKey: ConfigKey([name])) }
+        self.lookUp(flag.map { .scalar($0) }, name)?.texts.first
     }
 
     /// Reads a list from repeated flags, a YAML list or a comma-separated string.
     func texts(_ flags: [String], _ name: String) -> [String] {
-        func read(_ reader: ConfigReader) -> [String]? {
-            guard let text = reader.string(forKey: ConfigKey([name])) else {
-                return reader.stringArray(forKey: ConfigKey([name]))
-            }
-            return text.split(separator: ",").map { $0.trimmingSpaces }.filter { !$0.isEmpty }
+        switch self.lookUp(flags.isEmpty ? nil : .list(flags), name) {
+        case .scalar(let text): text.split(separator: ",").map { $0.trimmingSpaces }.filter { !$0.isEmpty }
+        case .list(let texts): texts
+        case nil: []
         }
-        return self.first(flags.isEmpty ? nil : flags, name, read: read) ?? []
     }
 
-    private func first<Value>(
-        _ flag: Value?, _ name: String, read: (ConfigReader) -> Value?
-    ) -> Value? {
-        var found = flag.map { ($0, SettingOrigin.flag) }
-        for (origin, reader) in self.readers where origin != .environment || !self.ignoredVariables.contains(name) {
-            found = found ?? read(reader).map { ($0, origin) }
+    /// Returns the value with the highest precedence, and records its origin. An empty variable counts as a value.
+    private func lookUp(_ flag: YAMLSettings.Value?, _ name: String) -> YAMLSettings.Value? {
+        if let flag {
+            self.origins[name] = .flag
+            return flag
         }
-        self.origins[name] = found?.1
-        return found?.0
+        if !self.ignoredVariables.contains(name), let text = self.environment[self.variable(of: name)] {
+            self.origins[name] = .environment
+            return .scalar(text)
+        }
+        self.origins[name] = self.fileValues[name] == nil ? nil : .file
+        return self.fileValues[name]
     }
 
     /// Parses a setting with `read`. If `read` returns nil, throws an error saying that the setting must be `wanted`.
@@ -117,8 +115,7 @@ final class ServeSettings {
 
     private func refusal(_ name: String, _ wanted: String, _ text: String) -> CommandFailure {
         // Name the variable, because it is visible neither on the command line nor in the file.
-        let variable = EnvironmentNames.spelt(self.aliasesInEnvironment[name] ?? name)
-        let place = self.origins[name] == .environment ? " (from GYRE_\(variable))" : ""
+        let place = self.origins[name] == .environment ? " (from \(self.variable(of: name)))" : ""
         return CommandFailure(.usage, "\(self.label(name)) must be \(wanted), not '\(text)'\(place)")
     }
 

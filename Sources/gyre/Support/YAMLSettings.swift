@@ -1,12 +1,23 @@
 import ArgumentParser
 import CYAML
-import Configuration
 
 /// Reads the configuration file of a node or client with libyaml. The file is one mapping of names to scalars or lists
 /// of scalars.
-///
-/// The reader of swift-configuration is not used, because it depends on all of Foundation (see `Package.swift`).
 enum YAMLSettings {
+    /// The value of a setting.
+    enum Value {
+        case scalar(String)
+        case list([String])
+
+        /// The text of a scalar, or the elements of a list.
+        var texts: [String] {
+            switch self {
+            case .scalar(let text): [text]
+            case .list(let texts): texts
+            }
+        }
+    }
+
     /// The reason why a text is not a valid configuration file.
     struct Failure: Error, CustomStringConvertible {
         /// The line number, starting at 1, or nil if libyaml reports none.
@@ -22,12 +33,12 @@ enum YAMLSettings {
     ///   - lists: the names that may have several values.
     static func read(
         _ file: String, names: Set<String>?, lists: Set<String> = []
-    ) throws(CommandFailure) -> [String: ConfigContent] {
+    ) throws(CommandFailure) -> [String: Value] {
         let bytes: [UInt8]
         do { bytes = try StandardStreams.readText(file, bytesMax: 1 << 20) } catch {
             throw CommandFailure(.inputOutput, "\(error)")
         }
-        let named: [String: ConfigContent?]
+        let named: [String: Value?]
         do { named = try Self.parsed(bytes) } catch {
             throw CommandFailure(.usage, "\(file) is not valid YAML: \(error)")
         }
@@ -38,14 +49,14 @@ enum YAMLSettings {
             let known = "valid settings are \(names.sorted().joined(separator: ", "))"
             throw CommandFailure(.usage, "\(file): unknown setting '\(name)'; \(meant ?? known)")
         }
-        for case (let name, .stringArray) in settings where !lists.contains(name) {
+        for case (let name, .list) in settings where !lists.contains(name) {
             throw CommandFailure(.usage, "\(file): '\(name)' takes one value, not a list")
         }
         return settings
     }
 
     /// Returns the settings by name. A setting without a value maps to nil, and an empty file has no settings.
-    private static func parsed(_ bytes: [UInt8]) throws(Failure) -> [String: ConfigContent?] {
+    private static func parsed(_ bytes: [UInt8]) throws(Failure) -> [String: Value?] {
         guard !bytes.isEmpty else { return [:] }
         let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
         if let index = lines.firstIndex(where: { String(validating: $0, as: UTF8.self) == nil }) {
@@ -54,7 +65,7 @@ enum YAMLSettings {
         var parser = yaml_parser_t()
         guard yaml_parser_initialize(&parser) == 1 else { throw Failure(line: nil, reason: "out of memory") }
         defer { yaml_parser_delete(&parser) }
-        let result = bytes.withUnsafeBufferPointer { input -> Result<[String: ConfigContent?], Failure> in
+        let result = bytes.withUnsafeBufferPointer { input -> Result<[String: Value?], Failure> in
             yaml_parser_set_input_string(&parser, input.baseAddress, input.count)
             return Result { () throws(Failure) in
                 let settings = try Self.document(&parser) { document throws(Failure) in
@@ -94,12 +105,12 @@ enum YAMLSettings {
         return try body(&document)
     }
 
-    private static func settings(of document: inout yaml_document_t) throws(Failure) -> [String: ConfigContent?] {
+    private static func settings(of document: inout yaml_document_t) throws(Failure) -> [String: Value?] {
         guard let root = yaml_document_get_root_node(&document), !Self.isNull(root) else { return [:] }
         guard root.pointee.type == YAML_MAPPING_NODE else {
             throw Failure(root, "expected lines of the form 'name: value'")
         }
-        var settings: [String: ConfigContent?] = [:]
+        var settings: [String: Value?] = [:]
         let pairs = root.pointee.data.mapping.pairs
         for pair in UnsafeBufferPointer(start: pairs.start, count: pairs.top - pairs.start) {
             guard let key = yaml_document_get_node(&document, pair.key), let name = Self.scalar(key) else {
@@ -117,8 +128,8 @@ enum YAMLSettings {
 
     private static func content(
         of node: UnsafePointer<yaml_node_t>, _ name: String, _ document: inout yaml_document_t
-    ) throws(Failure) -> ConfigContent {
-        if let text = Self.scalar(node) { return .string(text) }
+    ) throws(Failure) -> Value {
+        if let text = Self.scalar(node) { return .scalar(text) }
         guard node.pointee.type == YAML_SEQUENCE_NODE else {
             throw Failure(node, "'\(name)' must be a value or a list of values")
         }
@@ -130,7 +141,7 @@ enum YAMLSettings {
             }
             if !Self.isNull(item) { texts.append(text) }
         }
-        return .stringArray(texts)
+        return .list(texts)
     }
 
     /// Whether a node is a YAML null: empty, `~` or `null`, without quotes (YAML 1.2, 10.3.2).
@@ -146,17 +157,6 @@ enum YAMLSettings {
         guard node.pointee.type == YAML_SCALAR_NODE else { return nil }
         let scalar = node.pointee.data.scalar
         return String(decoding: UnsafeBufferPointer(start: scalar.value, count: scalar.length), as: UTF8.self)
-    }
-}
-
-extension ConfigContent {
-    /// The values of a setting: one for a scalar, or the elements of a list.
-    var texts: [String] {
-        switch self {
-        case .string(let text): [text]
-        case .stringArray(let texts): texts
-        default: []
-        }
     }
 }
 
