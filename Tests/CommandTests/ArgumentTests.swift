@@ -3,50 +3,47 @@ import Testing
 
 @Suite("Words on the command line", .serialized, .showsNodeLogs)
 struct ArgumentTests {
-    @Test("a value that is alone behind its key is stored, whatever it begins with")
-    func plainValues() async throws {
+    private static let dashed = ["-1", "-v", "-the end", "---", "--json", "--no=such", "--encoded-key=a"]
+
+    @Test("a value after -- is stored, whatever it begins with")
+    func valuesAfterTerminator() async throws {
         let node = try await ServedNode.startUnsynced()
-        for value in ["-h", "-the end", "--help", "--version", "--", "--json", "---", "--file=/none", "-1", "help", ""]
-        {
-            let put = try await Command.run(["put", "k", value], environment: ["GYRE_NODES": node.address])
+        let environment = ["GYRE_NODES": node.address]
+        for value in Self.dashed + ["-h", "--help", "--version", "--", "--file=/none", "help", ""] {
+            let put = try await Command.run(["put", "--timeout", "5s", "--", "k", value], environment: environment)
             #expect(put.code == 0 && put.out.hasPrefix("ok "), "'\(value)': \(put)")
             #expect(try await node.gyre(["get", "k", "--raw"]).out == value)
         }
-        let piped = try await Command.run(
-            ["put", "k", "-"], input: Data("piped".utf8), environment: ["GYRE_NODES": node.address])
-        #expect(piped.code == 0)
-        #expect(try await node.gyre(["get", "k", "--raw"]).out == "piped")
-        // Among more words they are what they were.
-        #expect(try await node.gyre(["put", "k", "--blind", "v"]).code == 0)
-        #expect(try await node.gyre(["get", "k", "--raw"]).code == 3)
-        let marked = try await Command.run(
-            ["put", "k", "--ttl", "1h", "--", "-h"], environment: ["GYRE_NODES": node.address])
-        #expect(marked.code == 0, "\(marked)")
-        #expect(try await node.gyre(["get", "k", "--raw"]).out == "-h")
+        for words in [["k", "-"], ["--", "k", "-"]] {
+            let input = "piped \(words.count)"
+            let put = try await Command.run(["put"] + words, input: Data(input.utf8), environment: environment)
+            #expect(put.code == 0, "\(put)")
+            #expect(try await node.gyre(["get", "k", "--raw"]).out == input)
+        }
     }
 
-    @Test("a value behind its key is stored among options, too, unless it is one of them")
-    func valuesAmongOptions() async throws {
-        let node = try await ServedNode.start()
-        let before = ["put", "--bucket", "t", "--timeout", "5s", "k"]
-        for (index, value) in ["-h", "--version", "-v", "--help", "-the end", "---", "--no=such"].enumerated() {
-            let words = index.isMultiple(of: 2) ? before + [value] : ["put", "k", value] + before[1..<5]
-            let put = try await Command.run(words, environment: ["GYRE_NODES": node.address])
-            #expect(put.code == 0 && put.out.hasPrefix("ok "), "\(words): \(put)")
-            #expect(try await node.gyre(["get", "--bucket", "t", "k", "--raw"]).out == value)
+    @Test("without --, a value that begins with a dash changes nothing")
+    func valuesWithoutTerminator() async throws {
+        let node = try await ServedNode.startUnsynced()
+        let environment = ["GYRE_NODES": node.address]
+        #expect(try await node.gyre(["put", "k", "kept"]).code == 0)
+        for value in Self.dashed + ["--"] {
+            let put = try await Command.run(["put", "k", value], environment: environment)
+            #expect(put.code == 64 && put.error.contains("-- KEY VALUE"), "'\(value)': \(put)")
         }
-        // A value that was forgotten overwrites nothing.
-        for words in [["k", "--blind"], ["k", "--blnd", "v"], ["k", "--ttl", "1h", "--help"]] {
-            #expect(try await node.gyre(["put", "--bucket", "t"] + words).code == 64, "\(words)")
+        for word in ["-h", "--help"] {
+            let put = try await Command.run(["put", "k", word], environment: environment)
+            #expect(put.code == 0 && put.out.contains("USAGE: gyre put"), "'\(word)': \(put)")
         }
-        #expect(try await node.gyre(["get", "--bucket", "t", "k", "--raw"]).out == "--no=such")
+        #expect(try await node.gyre(["get", "k"]).out == "kept\n")
+        #expect(try await node.gyre(["keys"]).out == "k\n")
     }
 
     @Test("counters and collections take a key as gyre keys prints it, and members as they are")
     func keysAndMembers() async throws {
         let node = try await ServedNode.start()
         #expect(try await node.gyre(["incr", "--encoded-key=-h"]).out == "1\n")
-        let members = ["--encoded-key=a", "--version", "-h"]
+        let members = ["--encoded-key=a", "--json", "--version", "-h"]
         let set = try await node.gyre(["collection", "--encoded-key=-s"] + members.flatMap { ["--add", $0] })
         #expect(set.out == members.joined(separator: "\n") + "\n", "\(set)")
     }
@@ -54,12 +51,10 @@ struct ArgumentTests {
     @Test(
         "a command that did nothing is no success",
         arguments: [
-            [], ["bucket"], ["get", "-the end"], ["put", "-h", "v"], ["put", "--version", "--help"],
-            ["put", "help", "--json=1", "-the"], ["get", "-h", "--raw"], ["delete", "--bucket", "t", "--help"],
-            ["incr", "--version", "--by", "2"], ["collection", "-h", "--add", "m"], ["explain", "-h", "--bucket", "t"],
-            ["ring", "--bucket", "t", "-h"], ["bucket", "clear", "-h", "--timeout", "1s"],
-            ["bucket", "set", "-h", "r=1", "w=1"], ["keys", "--prefix", "-h"],
-            ["user", "remove", "-h", "--timeout=1s"],
+            [], ["bucket"], ["get", "-the end"], ["put", "help", "--json=1", "-the"], ["incr", "k", "-5"],
+            ["bucket", "clear", "-th"], ["keys", "--prefix", "-h"], ["get"], ["get", "k", "--encoded-key=a"],
+            ["delete", "--encoded-key=a", "--encoded-key=b"], ["delete", "--encoded-key=a", "--prefix", "b"],
+            ["put", "--encoded-key=a", "k", "v"], ["ring", "k", "--encoded-key=a"],
         ])
     func nothingDone(_ arguments: [String]) async throws {
         let outcome = try await Command.run(arguments, environment: ["GYRE_NODES": "127.0.0.1:1"])
@@ -71,7 +66,7 @@ struct ArgumentTests {
         arguments: [
             ["-h"], ["help"], ["help", "put"], ["put", "--help"], ["put", "k", "v", "-h"], ["bucket", "-h"],
             ["--version"], ["--generate-completion-script", "bash"], ["get", "k", "--raw", "--help"],
-            ["serve", "--name", "n1", "-h"], ["bucket", "set", "-h"],
+            ["serve", "--name", "n1", "-h"], ["bucket", "set", "-h"], ["delete", "--bucket", "t", "--help"],
         ])
     func helpAskedFor(_ arguments: [String]) async throws {
         let outcome = try await Command.run(arguments, environment: ["GYRE_NODES": "127.0.0.1:1"])

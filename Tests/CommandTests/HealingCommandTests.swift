@@ -6,7 +6,7 @@ struct HealingCommandTests {
     @Test(
         "refuses",
         arguments: [
-            RefusedCase("explain", word: "<key>"),
+            RefusedCase("explain", word: "specify a KEY"),
             RefusedCase("repair --watch x --cancel y", word: "--cancel"),
             RefusedCase("repair --watch x --wait", word: "--wait"),
             RefusedCase("repair --watch x --bucket b", word: "--bucket"),

@@ -80,7 +80,7 @@ struct KeysCommandTests {
             #expect(
                 try await Command.run(["get", "--raw", "--timeout", "5s", "--", key], environment: environment).out
                     == value.out)
-            #expect(try await Command.run(["put", key, "-v"], environment: environment).out.hasPrefix("ok "))
+            #expect(try await Command.run(["put", key, "--", "-v"], environment: environment).out.hasPrefix("ok "))
             #expect(try await node.gyre(["ring", key]).out.hasPrefix("token "))
         }
         let last = try #require(printed.first { $0.hasPrefix("--encoded-key=") })
@@ -93,7 +93,7 @@ struct KeysCommandTests {
         #expect(try await node.gyre(["keys"]).out.isEmpty)
         for bad in ["--encoded-key=%4", "--encoded-key=%+1", "--encoded-key="] {
             let outcome = try await node.gyre(["get", bad, "--json"])
-            #expect(outcome.code == 64 && !outcome.error.contains("\0") && !outcome.out.contains("u0000"), "\(outcome)")
+            #expect(outcome.code == 64 && outcome.out.contains("badRequest"), "\(outcome)")
         }
         #expect(try await node.gyre(["put", "k", "--encoded-key=a"]).code == 64)
     }

@@ -33,15 +33,16 @@ struct OptionPlacementTests {
         #expect(try await self.run("\(there) get k").out == "v\n")
         #expect(try await self.run("--json \(there) get k").json["key"] as? String == "k")
         #expect(try await self.run("--node 127.0.0.1:1 ls \(there)").out == "k\n")
+        #expect(try await self.run("\(there) --timeout x get k").code == 64)
         for line in ["\(there) bucket list", "bucket \(there) ls", "--timeout 5s bucket \(there) list"] {
             #expect(try await self.run(line).out.hasPrefix("BUCKET"), "\(line)")
         }
         for line in ["\(there) settings", "settings \(there) slow", "settings \(there) set slow=1s"] {
             #expect(try await self.run(line).out.hasPrefix("SETTING"), "\(line)")
         }
-        // The options do not change which word is the value.
+        // After --, the name of a connection option is a value.
         for value in ["-h", "--json", "--node"] {
-            #expect(try await self.run("\(there) put k \(value)").out.hasPrefix("ok "))
+            #expect(try await self.run("\(there) put -- k \(value)").out.hasPrefix("ok "))
             #expect(try await self.run("\(there) get k --raw").out == value)
         }
     }
@@ -57,13 +58,13 @@ struct OptionPlacementTests {
     @Test(
         "mistakes before the command are explained",
         arguments: [
-            ("--node", "--node requires a value"), ("--node --timeout 1s get k", "--node requires a value"),
+            ("--node", "Missing value for '--node"), ("--node --timeout 1s get k", "Missing value for '--node"),
             ("--node 127.0.0.1:1", "no subcommand was given"), ("--node 127.0.0.1:1 bucket", "no subcommand was given"),
-            ("--nod 127.0.0.1:1 get k", "did you mean '--node'?"),
+            ("--nod 127.0.0.1:1 get k", "'--nod' is not a connection or output option"),
             ("--node 127.0.0.1:1 gte k", "did you mean 'gyre get'?"),
-            ("--node 127.0.0.1:1 --bucket b delete k", "use 'gyre SUBCOMMAND --bucket'"),
-            ("--node 127.0.0.1:1 serve --check", "'gyre serve' does not accept --node"),
-            ("--node 127.0.0.1:1 delete -h --bucket b", "nothing was done"),
+            ("--node 127.0.0.1:1 --bucket b delete k", "cannot come before the subcommand"),
+            ("--node 127.0.0.1:1 serve --check", "Unknown option '--"),
+            ("--node 127.0.0.1:1 delete -the --bucket b", "nothing was done"),
             ("put k v --write 1", "Did you mean '--writes'?"),
         ])
     func mistakes(_ line: String, _ message: String) async throws {
@@ -73,13 +74,24 @@ struct OptionPlacementTests {
         #expect(try document.code == 64 && document.json["error"] as? String == "badRequest", "\(document)")
     }
 
+    @Test("a command that does not connect rejects a connection option, and keeps its own options of the same name")
+    func commandsWithoutConnection() async throws {
+        let rejected = try await Command.run(["--user", "ada"] + Self.check)
+        #expect(rejected.code == 64 && rejected.error.contains("Unknown option '--user'"), "\(rejected)")
+        let option = ["--tls-ca", "/none/ca.pem"]
+        let after = try await Command.run(Self.check + option)
+        let before = try await Command.run(option + Self.check)
+        #expect(after.code != 0 && after.error.contains("tls"), "\(after)")
+        #expect(before.code == after.code && before.error == after.error, "\(before)")
+    }
+
     @Test("client commands accept both spellings, and the last one counts")
     func clientQuorums() async throws {
         let node = try await ServedNode.startUnsynced()
         for (reads, writes) in [("--r", "--w"), ("--reads", "--writes")] {
             // The options come before the key, so their values must not be taken for it.
             let lines = [
-                "put \(reads) 1 \(writes) 1 k -v", "get \(reads) 1 k", "incr \(writes) 1 n", "delete \(writes) 1 k",
+                "put \(reads) 1 \(writes) 1 k v", "get \(reads) 1 k", "incr \(writes) 1 n", "delete \(writes) 1 k",
             ]
             for line in lines { #expect(try await self.run("--node \(node.address) \(line)").code == 0, "\(line)") }
         }

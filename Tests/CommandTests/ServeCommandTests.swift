@@ -23,7 +23,7 @@ struct ServeCommandTests {
         arguments: [
             RefusedCase("serve --frob", word: "--frob"),
             RefusedCase("frob", word: "frob"),
-            RefusedCase("get", word: "<key>"),
+            RefusedCase("get", word: "specify a KEY"),
             RefusedCase("get k --timeout soon", word: "--timeout"),
             RefusedCase("get k --r 0", word: "--r"),
             RefusedCase("get k --node no:where", word: "no:where"),

@@ -24,14 +24,17 @@ struct RingCommand: AsyncParsableCommand {
 
     @Option(help: "Bucket that contains the key.") var bucket = "default"
     @Argument(help: "Key to locate. Omit it to show the whole ring.") var key: KeyText?
+    @OptionGroup var encoded: EncodedKeyOption
     @OptionGroup var cluster: ClusterOptions
+
+    func validate() throws { _ = try self.encoded.key(or: self.key) }
 
     func run() async throws {
         try await self.cluster.withClient { client in
             guard case .status(let report) = try await client.call(.admin(.status)) else {
                 throw CommandFailure(.quorumMissed, "the node sent an unexpected response")
             }
-            guard let key = self.key else { return self.printRing(report) }
+            guard let key = try self.encoded.key(or: self.key) else { return self.printRing(report) }
             let name = try objectName(self.bucket, key)
             guard case .location(let location) = try await client.call(.admin(.locate(name))) else {
                 throw CommandFailure(.quorumMissed, "the node sent an unexpected response")

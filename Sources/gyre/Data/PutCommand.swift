@@ -18,14 +18,17 @@ struct PutCommand: AsyncParsableCommand {
             warning. Values on the unreachable replicas then remain as siblings. With --r or --if-absent, the \
             command fails instead.
 
-            The argument after KEY is stored literally, even if it starts with a dash. However, if you also pass \
-            options, a value that matches an option name, such as --json, is parsed as that option. To pass any key \
-            and value safely, put the options first, followed by -- KEY VALUE.
+            If the key or value might start with a dash, put the options first, followed by -- KEY VALUE:
+              gyre put --ttl 1h -- temperature -5
             """
     )
 
-    @OptionGroup var target: KeyOptions
-    @Argument(help: "Value to store, or - to read it from standard input.") var value: String?
+    @Option(help: "Bucket that contains the key.") var bucket = "default"
+    @Argument(help: ArgumentHelp("The key. Required unless --encoded-key is given.", valueName: "key"))
+    var first: String?
+    @Argument(help: ArgumentHelp("Value to store, or - to read it from standard input.", valueName: "value"))
+    var second: String?
+    @OptionGroup var encoded: EncodedKeyOption
     @Option(help: "Read the value from a file.", completion: .file(), transform: HomePath.expanded) var file: String?
     @OptionGroup var quorums: QuorumOptions
     @Option(help: "How many of the W replicas must be owners rather than fallback nodes (PW).") var pw:
@@ -45,14 +48,35 @@ struct PutCommand: AsyncParsableCommand {
     var ifAbsent = false
     @OptionGroup var cluster: ClusterOptions
 
-    func validate() throws {
-        guard !(self.value.map(KeyText.isMarked) ?? false) else {
-            throw ValidationError("more than one key was given; if the value starts with a dash, put -- before it")
+    private static let dashAdvice =
+        "for a key or value that starts with a dash, use 'gyre put [OPTIONS] -- KEY VALUE'"
+
+    /// With `--encoded-key`, the value is the first positional argument.
+    private var value: String? { self.encoded.key == nil ? self.second : self.first }
+
+    private func key() throws -> KeyText {
+        if let key = self.encoded.key {
+            guard self.second == nil else { throw ValidationError("specify either a KEY or --encoded-key, not both") }
+            return key
         }
+        guard let word = self.first else { throw ValidationError("specify a KEY; \(Self.dashAdvice)") }
+        guard let key = KeyText(argument: word) else { throw ValidationError("'\(word)' is not a valid encoded key") }
+        return key
+    }
+
+    /// Rejects `put KEY --encoded-key=TEXT`, which would store KEY as a value. ArgumentParser does not report the order
+    /// of options and positional arguments.
+    func validateOrder(of arguments: [String]) throws(CommandFailure) {
+        guard self.encoded.key != nil, let value = self.value else { return }
+        guard arguments.drop(while: { !$0.hasPrefix("--encoded-key") }).dropFirst().contains(value) else {
+            throw CommandFailure(.usage, "--encoded-key must come before the value; \(Self.dashAdvice)")
+        }
+    }
+
+    func validate() throws {
+        _ = try self.key()
         guard (self.value == nil) != (self.file == nil) else {
-            throw ValidationError(
-                "specify either a VALUE (- for standard input) or --file; if the value starts "
-                    + "with a dash, put -- before it")
+            throw ValidationError("specify either a VALUE (- for standard input) or --file; \(Self.dashAdvice)")
         }
         guard !(self.blind && self.context != nil) else {
             throw ValidationError("--blind and --context cannot be used together")
@@ -66,6 +90,7 @@ struct PutCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        let key = try self.key()
         try await self.cluster.withClient { client in
             var options = PutOptions()
             options.mode = try writeMode(context: self.context, blind: self.blind)
@@ -75,8 +100,9 @@ struct PutCommand: AsyncParsableCommand {
             options.reads = self.quorums.reads
             options.writes = self.quorums.writes
             options.primaryWrites = self.ownersOnly ? .matching : self.pw?.count ?? .standard
-            let result = try await client.put(try self.target.name(), value: try self.bytes(), options: options)
-            printWritten(result, self.target.bucket, self.target.key, json: self.cluster.json)
+            let result = try await client.put(
+                try objectName(self.bucket, key), value: try self.bytes(), options: options)
+            printWritten(result, self.bucket, key, json: self.cluster.json)
         }
     }
 
@@ -84,10 +110,6 @@ struct PutCommand: AsyncParsableCommand {
         if let file = self.file { return ByteBuffer(bytes: try StandardStreams.read(file, bytesMax: 64 << 20)) }
         guard let value = self.value, value != "-" else {
             return ByteBuffer(bytes: try StandardStreams.read("-", bytesMax: 64 << 20))
-        }
-        if value.hasPrefix("--file=") {
-            StandardStreams.writeError(
-                "gyre: the argument starting with '--file=' is stored as the value; to read a file, use --file PATH")
         }
         return ByteBuffer(string: value)
     }
@@ -109,7 +131,8 @@ struct DeleteCommand: AsyncParsableCommand {
     )
 
     @Option(help: "Bucket that contains the key.") var bucket = "default"
-    @Argument(help: "Key to delete, either literally or as printed by 'gyre keys'.") var key: KeyText?
+    @Argument(help: "Key to delete.") var key: KeyText?
+    @OptionGroup var encoded: EncodedKeyOption
     @Option(help: "Delete all keys that start with this prefix.") var prefix: String?
     @OptionGroup var quorums: QuorumOptions
     @Option(help: "How many of the W replicas must be owners rather than fallback nodes (PW).") var pw:
@@ -127,11 +150,15 @@ struct DeleteCommand: AsyncParsableCommand {
         guard self.quorums.r == nil || self.context == nil else {
             throw ValidationError("--r has no effect with --context, because the key is not read first")
         }
+        let key = try self.encoded.key(or: self.key)
         guard let prefix = self.prefix else {
-            guard self.key != nil else { throw ValidationError("specify a KEY or --prefix") }
+            guard key != nil else {
+                throw ValidationError(
+                    "specify a KEY or --prefix; if the key starts with a dash, put the options first and then -- KEY")
+            }
             return
         }
-        guard self.key == nil else { throw ValidationError("specify either a KEY or --prefix, not both") }
+        guard key == nil else { throw ValidationError("specify either a KEY or --prefix, not both") }
         guard !prefix.isEmpty else {
             throw ValidationError(
                 "--prefix must not be empty; to delete all keys in the bucket, run: gyre "
@@ -144,7 +171,7 @@ struct DeleteCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await self.cluster.withClient { client in
-            guard let key = self.key else {
+            guard let key = try self.encoded.key(or: self.key) else {
                 return try await clearBucket(client, self.bucket, prefix: self.prefix, json: self.cluster.json)
             }
             var options = DeleteOptions()

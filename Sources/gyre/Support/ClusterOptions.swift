@@ -3,7 +3,6 @@ import GyreBase
 import GyreClient
 import GyreData
 import GyreMessages
-import NIOCore
 
 /// The options shared by all commands that connect to a cluster.
 struct ClusterOptions: ParsableArguments {
@@ -60,29 +59,6 @@ struct ReplicaCountText: ExpressibleByArgument {
         case .all: self.count = .all
         case .count(let number): self.count = .count(number)
         case .standard, .matching: return nil
-        }
-    }
-}
-
-/// The key of a command, and its bucket.
-struct KeyOptions: ParsableArguments {
-    @Option(help: "Bucket that contains the key.") var bucket = "default"
-    @Argument(help: "The key, either literal or in the encoded form that 'gyre keys' prints.") var key: KeyText
-
-    /// Returns the bucket and key as an `ObjectName`. Throws if either has an invalid length.
-    func name() throws(GyreError) -> ObjectName { try objectName(self.bucket, self.key) }
-}
-
-/// Creates an `ObjectName`. Throws `badRequest`, stating the limit, if the bucket or key has an invalid length.
-func objectName(_ bucket: String, _ key: KeyText) throws(GyreError) -> ObjectName {
-    do throws(ObjectNameError) {
-        return try ObjectName(bucket: ByteBuffer(string: bucket), key: key.bytes)
-    } catch {
-        switch error {
-        case .bucket(let bytes, let most):
-            throw GyreError(.badRequest, "a bucket name must be 1 to \(most) bytes long, not \(bytes)")
-        case .key(let bytes, let most):
-            throw GyreError(.badRequest, "a key must be 1 to \(most) bytes long, not \(bytes)")
         }
     }
 }

@@ -3,6 +3,8 @@ import ArgumentParser
 /// Resolves command names. Another store's name for the same command, such as `del`, is accepted as an alias. A
 /// mistyped name, or another store's command that has no exact equivalent, gives an error with a suggestion.
 enum CommandWords {
+    static let helpFlags = ["-h", "-help", "--help"]
+
     /// Aliases, mapped to the commands that they stand for.
     private static let same = [
         "set": "put", "del": "delete", "rm": "delete", "ls": "keys", "list": "keys", "members": "status",
@@ -29,27 +31,54 @@ enum CommandWords {
         "bucket delete": "'gyre bucket clear BUCKET' to delete all keys in a bucket",
     ]
 
-    /// Returns the arguments with aliases replaced by Gyre's command names.
+    /// Returns the arguments with aliases replaced by Gyre's command names, and with the options of `CommandPrefix`
+    /// moved after the name of the command. The command then obeys or rejects each of them.
     ///
-    /// - Throws: `CommandFailure` with a suggestion if the command is unknown.
-    static func resolved(_ arguments: [String]) throws(CommandFailure) -> [String] {
-        var words = arguments
-        var command: any ParsableCommand.Type = Gyre.self
-        var path = ""
-        let isHelp = words.first == "help"
-        for index in words.indices.dropFirst(isHelp ? 1 : 0) {
-            let commands = command.configuration.subcommands
-            guard !commands.isEmpty, !words[index].hasPrefix("-"), words[index] != "help" else { break }
-            words[index] = Self.same[path + words[index]] ?? words[index]
-            guard let found = commands.first(where: { $0.configuration.commandName == words[index] }) else {
-                // ArgumentParser handles options and 'gyre help WORD' itself, by showing all commands.
-                guard !isHelp, !words[index].hasPrefix("-") else { break }
-                throw self.failure(path, words[index], commands.compactMap { $0.configuration.commandName })
+    /// - Throws: `CommandFailure` with a suggestion if the command is unknown, or ArgumentParser's error for an invalid
+    ///   option before the command.
+    static func resolved(_ arguments: [String]) throws -> [String] {
+        var path: [String] = []
+        var options: [String] = []
+        var rest = arguments
+        var group = Gyre.configuration
+        while !group.subcommands.isEmpty {
+            if rest.first?.hasPrefix("--") == true {
+                let words = try CommandPrefix.parse(rest).rest
+                options += rest.dropLast(words.count)
+                rest = words
             }
-            path += words[index] + " "
-            command = found
+            if path.isEmpty, rest.first == "help" {
+                for word in rest.dropFirst() { path.append(self.unaliased(word, after: path)) }
+                return ["help"] + path
+            }
+            if let word = rest.first { rest[0] = self.unaliased(word, after: path) }
+            guard let next = group.subcommands.first(where: { $0.configuration.commandName == rest.first }) else {
+                if group.defaultSubcommand != nil { break }
+                try self.rejectMistake(in: rest, for: group, at: path)
+                // A group only prints its help, the version or an error, so the options do not matter.
+                return path + rest
+            }
+            path.append(rest.removeFirst())
+            group = next.configuration
         }
-        return words
+        return path + options + rest
+    }
+
+    private static func unaliased(_ word: String, after path: [String]) -> String {
+        Self.same[(path + [word]).joined(separator: " ")] ?? word
+    }
+
+    /// Throws if `words`, which do not begin with a subcommand of `group`, begin with an unknown command or with an
+    /// option that belongs after the subcommand.
+    private static func rejectMistake(
+        in words: [String], for group: CommandConfiguration, at path: [String]
+    ) throws(CommandFailure) {
+        guard let word = words.first, !Self.helpFlags.contains(word) else { return }
+        let names = group.subcommands.compactMap { $0.configuration.commandName }
+        guard word.hasPrefix("-") else { throw self.failure(path.map { $0 + " " }.joined(), word, names) }
+        guard words.contains(where: names.contains) else { return }
+        throw CommandFailure(
+            .usage, "'\(word)' is not a connection or output option, so it cannot come before the subcommand")
     }
 
     private static func failure(_ path: String, _ word: String, _ names: [String]) -> CommandFailure {
@@ -59,23 +88,5 @@ enum CommandWords {
             return CommandFailure(.usage, "\(what); run 'gyre \(path)--help' to list the commands")
         }
         return CommandFailure(.usage, "\(what); did you mean 'gyre \(path)\(meant)'?")
-    }
-
-    /// Corrects the suggestion in ArgumentParser's "Unknown option" message, which can name any option of a similar
-    /// length (`--raw` for `--wait`). The corrected message suggests a close match or nothing.
-    static func corrected(_ message: String, _ arguments: [String]) -> String {
-        var lines = message.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
-        let parts = lines[0].split(separator: "'", omittingEmptySubsequences: false)
-        guard parts.count > 2, parts[0].hasSuffix("Unknown option ") else { return message }
-        let meant = self.option(like: String(parts[1]), among: CommandLineWords(arguments).options)
-        lines[0] = "\(parts[0])'\(parts[1])'" + (meant.map { ". Did you mean '\($0)'?" } ?? "")
-        return lines.joined(separator: "\n")
-    }
-
-    /// The option that was probably meant by `typed`, with its dashes. It is never `typed` itself.
-    static func option(like typed: String, among options: [String]) -> String? {
-        guard !options.contains(typed) else { return nil }
-        let names = options.map { String($0.dropFirst(2)) }
-        return Spelling.nearest(String(typed.drop { $0 == "-" }), among: names).map { "--" + $0 }
     }
 }

@@ -7,28 +7,29 @@ import NIOCore
 /// as in a URL.
 struct KeyText: ExpressibleByArgument {
     private static let option = "--encoded-key="
-    /// The prefix that `marked` adds to an encoded key, so that ArgumentParser treats it as a positional argument. A
-    /// real argument cannot contain NUL.
-    private static let mark: Character = "\0"
 
     let bytes: ByteBuffer
 
     init(_ bytes: ByteBuffer) { self.bytes = bytes }
 
-    /// Parses a literal or encoded key, even after `--`. Returns nil if a `%` in an encoded key is not followed by two
-    /// hexadecimal digits.
+    /// Parses a literal or encoded key. An encoded key arrives here after `--`, or as the value of an option.
     init?(argument: String) {
-        let word = argument.first == Self.mark ? argument.dropFirst() : argument[...]
-        guard word.hasPrefix(Self.option) else {
-            self.bytes = ByteBuffer(string: argument)
-            return
+        if argument.hasPrefix(Self.option) {
+            // ArgumentParser reports the invalid argument.
+            try? self.init(encoded: String(argument.dropFirst(Self.option.count)))
+        } else {
+            self.init(ByteBuffer(string: argument))
         }
-        var rest = word.utf8.dropFirst(Self.option.utf8.count)
+    }
+
+    /// Decodes the percent-encoded bytes of a key.
+    init(encoded text: String) throws {
+        var rest = text.utf8[...]
         var bytes = ByteBuffer()
         while var byte = rest.popFirst() {
             if byte == UInt8(ascii: "%") {
                 let digits = rest.prefix(2).compactMap { Character(UnicodeScalar($0)).hexDigitValue }
-                guard digits.count == 2 else { return nil }
+                guard digits.count == 2 else { throw ValidationError("% must be followed by two hexadecimal digits") }
                 byte = UInt8(digits[0] * 16 + digits[1])
                 rest = rest.dropFirst(2)
             }
@@ -36,14 +37,6 @@ struct KeyText: ExpressibleByArgument {
         }
         self.bytes = bytes
     }
-
-    /// Prefixes `word` with `mark` if it is an encoded key, so that it is not parsed as an option.
-    static func marked(_ word: String) -> String { Self.isEncoded(word) ? "\(Self.mark)\(word)" : word }
-
-    static func isEncoded(_ word: String) -> Bool { word.hasPrefix(Self.option) }
-    static func isMarked(_ word: String) -> Bool { word.first == Self.mark }
-    /// Removes each `mark` character from an error message.
-    static func unmarked(_ text: String) -> String { text.filter { $0 != Self.mark } }
 
     /// The key as a string, or nil if it is not valid UTF-8.
     var text: String? { String(validating: self.bytes.readableBytesView, as: UTF8.self) }

@@ -13,7 +13,7 @@ enum Program {
         signal(SIGPIPE, SIG_IGN)
         let words = (0..<max(0, Int(gyre_argument_count()))).compactMap { gyre_arguments()[$0] }
         let arguments = words.dropFirst().map { String(cString: $0) }
-        let json = arguments.contains("--json")
+        let json = arguments.prefix { $0 != "--" }.contains("--json")
         guard !words.isEmpty else { self.end(.inputOutput, "cannot read the command-line arguments", json: json) }
         if let place = words.firstIndex(where: { String(validatingCString: $0) == nil }) {
             let message = """
@@ -22,48 +22,55 @@ enum Program {
                 """
             self.end(.usage, message, json: json)
         }
-        let resolved: [String]
-        let complete: [String]
-        do throws(CommandFailure) {
-            let leading = try LeadingOptions(arguments)
-            resolved = try CommandWords.resolved(leading.rest)
-            complete = try leading.inserted(into: PlainWords.protected(resolved))
-        } catch { self.end(error.code, error.message, json: json) }
         do {
-            var command = try Gyre.parseAsRoot(complete)
+            let resolved = try CommandWords.resolved(arguments)
+            var command = try Gyre.parseAsRoot(resolved)
+            guard type(of: command).configuration.subcommands.isEmpty else {
+                StandardStreams.writeError(lines: Gyre.helpMessage(for: type(of: command)))
+                self.end(.usage, "no subcommand was given; choose one from the list above", json: json)
+            }
+            try (command as? PutCommand)?.validateOrder(of: resolved)
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()
             } else {
                 try command.run()
             }
+        } catch let failure as CommandFailure {
+            self.end(failure.code, failure.message, json: json)
         } catch {
-            self.end(error, resolved, json: json)
+            self.end(error, arguments, json: json)
         }
     }
 
     /// Exits with ArgumentParser's message and exit code for `error`.
     private static func end(_ error: any Error, _ arguments: [String], json: Bool) -> Never {
-        let code = Gyre.exitCode(for: error)
         // A command that throws an `ExitCode` has already printed its error.
         guard !(error is ExitCode) else { Gyre.exit(withError: error) }
-        if code.isSuccess {
-            if PlainWords.askForHelp(arguments) { Gyre.exit(withError: error) }
-            if let word = PlainWords.mistaken(arguments) {
-                let command = arguments.prefix(CommandLineWords(arguments).places(of: .command).count)
-                let message = """
-                    nothing was done because '\(word)' could be either an option or a key, value or name. To use it \
-                    literally, put -- before it or write --OPTION=VALUE. For help, run \
-                    '\((["gyre", "help"] + command).joined(separator: " "))'.
-                    """
-                self.end(.usage, message, json: json)
-            }
-            StandardStreams.writeError(lines: Gyre.fullMessage(for: error))
-            self.end(.usage, "no subcommand was given; choose one from the list above", json: json)
+        let code = Gyre.exitCode(for: error)
+        let words = arguments.prefix { $0 != "--" }
+        // No option other than a help flag begins with one dash, and none begins with three.
+        let dashed = words.first { word in
+            let dashes = word.prefix { $0 == "-" }.count
+            return (dashes == 1 || dashes > 2) && word != "-" && !CommandWords.helpFlags.contains(word)
         }
-        func text(_ message: String) -> String { CommandWords.corrected(KeyText.unmarked(message), arguments) }
-        if code == .usage, json { Self.writeJSON("badRequest", text(Gyre.message(for: error))) }
-        StandardStreams.writeError(lines: text(Gyre.fullMessage(for: error)))
+        if code.isSuccess {
+            // ArgumentParser reads a word such as `-the` as one flag for each letter, including -h.
+            guard let dashed, !words.contains(where: CommandWords.helpFlags.contains) else {
+                Gyre.exit(withError: error)
+            }
+            self.end(.usage, "nothing was done. \(self.advice(for: dashed))", json: json)
+        }
+        let advice = code == .usage ? dashed.map { "\n" + self.advice(for: $0) } ?? "" : ""
+        if code == .usage, json { Self.writeJSON("badRequest", Gyre.message(for: error) + advice) }
+        StandardStreams.writeError(lines: Gyre.fullMessage(for: error) + advice)
         Glibc.exit(code.rawValue)
+    }
+
+    private static func advice(for word: String) -> String {
+        """
+        If '\(word)' is a key, value or name, put the options first and then --, as in 'gyre put -- KEY VALUE'. If it \
+        is the value of an option, write \(ShellWord.quoted("--OPTION=" + word)).
+        """
     }
 
     private static func end(_ code: ExitCode, _ message: String, json: Bool) -> Never {
