@@ -227,7 +227,7 @@ extension PeerMessage {
     /// The batch of records that the message carries to another region, if any.
     var recordsForRegion: (tag: UInt64, records: [NamedRecord])? {
         switch self {
-        case .region(.records(let tag, let records)), .region(.changes(let tag, let records, _)): (tag, records)
+        case .region(.changes(let tag, let records, _)): (tag, records)
         default: nil
         }
     }
