@@ -117,7 +117,7 @@ extension Siblings {
         record.withUnsafeReadableBytes { $0.first == Ballots.firstByte }
     }
 
-    /// Strips the ballot prefix, which clients and older programs cannot read. The result is a slice of `record`.
+    /// Strips the ballot prefix, which clients cannot read. The result is a slice of `record`.
     package static func withoutBallots(_ record: ByteBuffer) -> ByteBuffer {
         var rest = record
         rest.moveReaderIndex(forwardBy: record.withUnsafeReadableBytes(Ballots.prefixBytes))

@@ -258,7 +258,7 @@ package struct Counter: Hashable, Sendable {
         guard change != nil || isEnd || read != nil || siblings.versions.contains(where: { $0.isCounter }) else {
             return version.withoutControls
         }
-        // Leave room for two control fields, because older programs decode at most `fieldsMax` fields.
+        // Leave room for two control fields, because a version has at most `fieldsMax` fields.
         let fields = Array(version.metadata.shownFields.prefix(VersionMetadata.fieldsMax - 2))
         let version = version.with(
             metadata: (try? VersionMetadata(contentType: version.metadata.contentType, fields: fields)) ?? .none,

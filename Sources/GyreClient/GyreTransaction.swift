@@ -14,8 +14,7 @@ extension GyreClient {
     /// `body` throws, nothing is written.
     ///
     /// A commit whose outcome is unknown is never retried. While fallback nodes replace a majority of a key's owners,
-    /// and during some upgrades, a transaction cannot be atomic. It then has no effect, and fails with an error
-    /// whose `isNotAtomic` is true.
+    /// a transaction cannot be atomic. It then has no effect, and fails with an error whose `isNotAtomic` is true.
     ///
     /// - Parameters:
     ///   - attempts: how often `body` runs at most.

@@ -31,8 +31,7 @@ package struct BackupRecord: Codable, Hashable, Sendable {
     /// A timestamp that is further in the future than this is assumed to come from a wrong clock.
     private static let skewMillisecondsMax: UInt64 = 60_000
 
-    /// The `location`, followed by `endpointSeparator` and the `endpoint` if there is one. Older nodes treat it as one
-    /// name, and therefore keep the records of different endpoints apart.
+    /// The `location`, followed by `endpointSeparator` and the `endpoint` if there is one.
     package let destination: String
     /// When the last successful backup ended.
     package private(set) var succeeded: UInt64 = 0

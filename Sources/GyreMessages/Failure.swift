@@ -24,8 +24,7 @@ package enum Failure: Error, Hashable, Sendable {
     /// The result depends on the current time, and the clocks of the reachable nodes differ too much to determine it.
     /// Nothing was changed.
     case clocksDisagree
-    /// The bucket can be written only in its home region, which is not this one. `bucket` is its printable name, which
-    /// an older node omits.
+    /// The bucket can be written only in its home region, which is not this one. `bucket` is its printable name.
     indirect case readOnly(BucketHome, bucket: String? = nil)
     /// The key is a list that is stored in segments, and the request cannot read segments.
     case longList
@@ -33,8 +32,7 @@ package enum Failure: Error, Hashable, Sendable {
     case corrupt
     /// A list refers to a segment that its owners do not have.
     case missingSegment
-    /// A client's transaction cannot be committed atomically while a node is down or runs an older version. Nothing was
-    /// changed.
+    /// A client's transaction cannot be committed atomically while a node is down. Nothing was changed.
     case notAtomic
     /// The key has a value, and the put required that it has none.
     case exists

@@ -34,6 +34,9 @@ struct BadSample: Sendable, CustomTestStringConvertible {
         BadSample(
             testDescription: "an extension beside a mechanism", rule: Rules.nodeExtensions,
             path: "Sources/GyreNode/AntiEntropy/A.swift", text: "extension Node {}"),
+        BadSample(testDescription: "a format by its type", rule: Rules.formatNames, text: "let a: FormatVersion"),
+        BadSample(testDescription: "a format gate", rule: Rules.formatNames, text: "if peer.format >= .current {}"),
+        BadSample(testDescription: "a format by its number", rule: Rules.formatNames, text: "/// Since format 23."),
         BadSample(testDescription: "a bare Glibc", rule: Rules.unguardedPlatformImports, text: "import Glibc"),
         BadSample(
             testDescription: "Glibc as the fallback", rule: Rules.unguardedPlatformImports,

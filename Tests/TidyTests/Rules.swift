@@ -135,6 +135,24 @@ enum Rules {
         }
     }
 
+    /// Only the code that migrates, adopts or negotiates a format may name one. All other code asks
+    /// `Node.hasAdoptedCurrent`, so that the next release can find and delete every branch for the previous one.
+    static func formatNames(_ file: SourceFile) -> [Finding] {
+        let folders = ["/Migration/", "/Formats/", "/Compatibility/", "/GyreMembership/", "/GyreBackup/"]
+        let files = ["FormatVersion.swift", "Welcome.swift", "HandshakeCodec.swift"]
+        guard file.path.hasPrefix("Sources/"), !folders.contains(where: { file.path.contains($0) }),
+            !files.contains(file.name)
+        else { return [] }
+        return file.lines.enumerated().compactMap { index, line in
+            // The pattern is parsed anew each time, so the cheap look comes first.
+            guard line.contains("ormat"),
+                line.contains(/FormatVersion|[Ff]ormat [0-9]|[Ff]ormat ?(:|[<>=!]=?) \.(previous|current)\b/)
+            else { return nil }
+            let advice = "names a format; ask Node.hasAdoptedCurrent, or move this to a folder named Formats"
+            return Finding(path: file.path, line: index + 1, advice: advice)
+        }
+    }
+
     static func functionLength(_ file: SourceFile) -> [Finding] {
         file.code.indices.compactMap { index in
             guard Declarations.startsFunction(file.code[index]) else { return nil }

@@ -76,6 +76,8 @@ import Testing
 
     @Test func mechanismsDoNotExtendTheNode() { expectNone(Project.sources.flatMap(Rules.nodeExtensions)) }
 
+    @Test func fewFilesNameAFormat() { expectNone(Project.sources.flatMap(Rules.formatNames)) }
+
     @Test func functionsAreShort() { expectNone(Project.sources.flatMap(Rules.functionLength)) }
 
     @Test func onlyWordsOfTheFieldAreUsed() {

@@ -3,7 +3,7 @@ package import NIOCore
 
 /// Encodes collections as the values of versions. The encoding is frozen (docs/internals/storage-format.md).
 extension Collection.Kind {
-    /// The content type of a version of this kind. Older programs preserve it like any other content type.
+    /// The content type of a version of this kind.
     package var contentType: StaticString {
         switch self {
         case .set: "application/x-gyre-set"

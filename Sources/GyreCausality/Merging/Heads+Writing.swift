@@ -161,7 +161,7 @@ extension Siblings {
         if metadata.isEnding {
             return Version(dot: put.dot, time: time, expiry: .ended, metadata: metadata, value: value)
         }
-        // Store `HiddenNumbers` in a journal, so that `withoutJournals` removes them for older readers.
+        // Store `HiddenNumbers` in a journal, so that `withoutJournals` removes them for clients.
         if intent?.has(.hasHidden) == true, metadata.appendsTo == nil { metadata = metadata.appending(to: .start) }
         let expiry =
             intent?.expiry.map { WallTime(milliseconds: $0) } ?? (intent?.has(.settles) == true ? nil : put.expiry)

@@ -20,7 +20,7 @@ package struct Heads {
             self.counter =
                 self.kind == nil
                 ? Counter(version) : version.metadata.control(.tally).flatMap(Counter.init(encoded:)) ?? Counter()
-            // Before format 11, a deleted collection was recognizable only by its expiry.
+            // A collection that an early release has deleted is recognizable only by its expiry.
             let isOldEnd =
                 self.kind != nil && self.end == Counter.endDate(version.time).milliseconds
                 && !version.metadata.has(.lifetime)

@@ -23,11 +23,11 @@ package struct Intent: Equatable, Sendable {
         case settles = 128
         /// `Heads.prepare` has completed the metadata, except for the parts that depend on the dot.
         case prepared = 256
-        /// The value is the HyperLogLog that was read, with more elements. Since format 14.
+        /// The value is the HyperLogLog that was read, with more elements.
         case hyperLogLog = 512
-        /// The put contains only writes received from other regions. Since format 23.
+        /// The put contains only writes received from other regions.
         case replays = 1_024
-        /// Each journal entry includes the `HiddenNumbers` of the members that it changes. Since format 23.
+        /// Each journal entry includes the `HiddenNumbers` of the members that it changes.
         case listsHidden = 2_048
     }
 

@@ -121,8 +121,3 @@ extension Version {
         return self.with(metadata: metadata, value: string)
     }
 }
-
-extension VersionMetadata {
-    /// A copy for a put that stores its value directly instead of beginning a journal.
-    package var withoutAppending: VersionMetadata { self.replacing([.appends], by: []) }
-}

@@ -16,8 +16,7 @@ extension TransactionID {
 }
 
 extension DiskNeed {
-    /// Appends the need as the last field of a message. `addition` is omitted, so that older nodes can read the
-    /// message.
+    /// Appends the need as the last field of a message. `addition` is omitted.
     package func encodeLast(into writer: inout ByteWriter) {
         if self != .addition { writer.writeInteger(self.rawValue) }
     }

@@ -76,7 +76,7 @@ package enum TransactionMessage: Hashable, Sendable {
     case lock(round: UInt32, keep: UInt32, names: [ObjectName], waits: Bool)
     /// The answer to `lock`. The sender holds `count` locks, which `grant` identifies in later messages. `dot` is the
     /// dot that the transaction's writes to these keys may use. A sender whose disk is full reports its free space in
-    /// `fullDisk`. Before format 17, it omits the dot instead.
+    /// `fullDisk`.
     case locked(round: UInt32, count: UInt32, grant: UInt64, dot: Dot?, fullDisk: DiskRoom? = nil)
     /// The sender holds no locks for the transaction, and has not prepared it.
     case refused

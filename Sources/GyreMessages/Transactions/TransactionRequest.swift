@@ -33,7 +33,7 @@ package enum TransactionRequest: Sendable {
 package enum TransactionShortfall: Sendable {
     /// The commands were too large, and ran in parts.
     case split
-    /// A member runs an older program, or most owners of a key are dead.
+    /// Most owners of a key are dead.
     case notAtomic
 }
 

@@ -99,16 +99,10 @@ extension Node {
                 }
                 if !preferred.isEmpty { holders = preferred }
             }
-            if let author = holders.first(where: { $0.node == self.me }) ?? holders.first, let dot = author.dot {
-                if !coordination.authors.contains(author.node) { coordination.authors.append(author.node) }
-                update = self.update(for: put, dot, proposal: proposal)
-            } else {
-                // A holder that runs an older version provides no dot if its disk is full, but deletes must still work.
-                // A single-use author ID is safe, because its dot covers no other write.
-                let name = self.authors.drawTemporary()
-                guard isEnding, let dot = self.dots.issue(as: name) else { throw .diskFull }
-                update = self.update(for: put, dot, proposal: proposal)
-            }
+            guard let author = holders.first(where: { $0.node == self.me }) ?? holders.first, let dot = author.dot
+            else { throw .diskFull }
+            if !coordination.authors.contains(author.node) { coordination.authors.append(author.node) }
+            update = self.update(for: put, dot, proposal: proposal)
         }
         // This fails if the record already covers the dot, because the author lost its lock and wrote the key again.
         guard let record = RecordRules.updated(read.record, update, name: write.name) else { throw .conflict }

@@ -6,8 +6,8 @@ package import NIOCore
 /// because ignoring it would be a security hole.
 ///
 /// Anything that the modifiers do not mention stays unchanged, including the user's databases. A user without any
-/// database gets all of them. Rights that grants can express are stored only as grants, which every version
-/// understands. Grants also allow commands without keys, so *exact* rules name every allowed command as well.
+/// database gets all of them. Rights that grants can express are stored only as grants. Grants also
+/// allow commands without keys, so *exact* rules name every allowed command as well.
 package struct RedisRules {
     /// Commands of Redis and Valkey that Gyre lacks. Any other unknown name is treated as a typing error.
     private static let absent = """
@@ -61,7 +61,7 @@ package struct RedisRules {
         }
         let hadKeys = !self.before.onDatabases.isEmpty
         if self.permissions.isEmpty {
-            // A user without grants cannot access keys anyway, so omit a rule that older nodes would not understand.
+            // A user without grants cannot access keys anyway, so the rule is unnecessary.
             if self.rules.keys == [] { self.rules.keys = nil }
         } else if self.allowsAllKeys {
             self.rules.keys = nil
@@ -179,8 +179,7 @@ package struct RedisRules {
             ? CommandTable.categoryNames.contains(String(name.dropFirst()))
             : commands.contains { parent == name || allows || $0.flags.contains(.container) }
                 || Self.absent.contains(parent)
-        // As in Redis, a first argument such as in `+select|0` can only be allowed. An older node ignores such a rule, and
-        // so denies the whole command. It would also ignore a denial, and so allow too much.
+        // As in Redis, a first argument such as in `+select|0` can only be allowed.
         guard isKnown, name.last != "|", name.count(where: { $0 == "|" }) <= 1 else { throw Self.unknownCommand }
         if allows { self.makeRoom(for: commands) }
         // A rule that allows a command is needed only if some command is denied.

@@ -13,7 +13,7 @@ import GyreMessages
 /// - 8 revoke: grant
 /// - 9 remove
 /// - 10 set rules: new rules, old rules
-/// - 11 remove secret (format 25): stored secret
+/// - 11 remove secret: stored secret
 extension UserChange {
     private enum Kind {
         // On the wire; never renumber.

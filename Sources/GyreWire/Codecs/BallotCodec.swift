@@ -8,7 +8,7 @@ import GyreMessages
 /// - 0 copy: merges the record. This is the role of all repairs, and of all writes to keys that are not strict.
 /// - 1 proposal: accepts the ballot of the record, unless it has stored or promised a higher one
 /// - 2 confirmation: accepts the ballot only while the lock under which it promised that ballot is held
-/// - 3 reaffirmation (format 26): as 2, but the replica does not report it to the change feed
+/// - 3 reaffirmation: as 2, but the replica does not report it to the change feed
 ///
 /// A proposal has four additional outcomes:
 ///

@@ -7,7 +7,7 @@ import NIOCore
 ///
 /// - 1 put: id, name, seen, u8 flags, quorum W, quorum PW, [`WireLifetime`], [u64 hybrid time], [u64 cluster ID,
 ///   write ballot], metadata, counted value
-/// - 2 get: name, quorum R, quorum PR, u8 flags: 1 omit values (`headOnly`), 2 `hasExpiringFields` (format 26)
+/// - 2 get: name, quorum R, quorum PR, u8 flags: 1 omit values (`headOnly`), 2 `hasExpiringFields`
 /// - 3 delete: id, name, seen, quorum W, quorum PW
 /// - 4 status
 /// - 5 locate: name
@@ -30,9 +30,9 @@ import NIOCore
 /// - 0x23 relay: node, a request for that node (type 4, 10, 0x11 to 0x13, 0x20, 0x22 or 0x25)
 /// - 0x24 key operation: name, quorums R, PR, W and PW, flag locks, optional u32 read timeout in ms, operation
 /// - 0x25 cut: cut request
-/// - 0x26 put with `ifUnchanged` (format 26): as 1
-/// - 0x27 delegable put (format 26): as 1
-/// - 0x28 delegable delete (format 26): as 3
+/// - 0x26 put with `ifUnchanged`: as 1
+/// - 0x27 delegable put: as 1
+/// - 0x28 delegable delete: as 3
 ///
 /// Several requests share these fields:
 ///
@@ -217,7 +217,7 @@ extension ClientRequest {
 /// The fields of a put that are shown in square brackets are present only if their flag is set.
 ///
 /// - 1: Write only if the key is absent.
-/// - 2: A TTL is present. From format 13 on, 2⁶⁴ − 1 means no TTL, regardless of the bucket's setting.
+/// - 2: A TTL is present. 2⁶⁴ − 1 means no TTL, regardless of the bucket's setting.
 /// - 4: A timestamp (hybrid time) is present. Used in forwarded puts and by `gyre restore`.
 /// - 8: The `DiskNeed` is an update.
 /// - 16: The `DiskNeed` is a removal. This flag and flag 8 are mutually exclusive.

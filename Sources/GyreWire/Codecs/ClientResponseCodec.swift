@@ -12,7 +12,7 @@ import NIOCore
 /// - 4 status: see `StatusReport`
 /// - 5 location: u64 token, u32 partition, list (≤ 255) of nodes
 /// - 6 failed: failure
-/// - 7 buckets: u8 N, u8 R, u8 W, bucket records. From version 20 on, then for each record: flag `sloppy`, u8
+/// - 7 buckets: u8 N, u8 R, u8 W, bucket records, then for each record: flag `sloppy`, u8
 ///   `StrictGuarantee`.
 /// - 8 listed: list (≤ 14,096) of counted names (≤ 4,096), optional position
 /// - 10 moment: moment

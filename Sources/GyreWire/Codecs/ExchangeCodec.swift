@@ -11,7 +11,7 @@ import NIOCore
 /// - 5 merge: named records
 /// - 6 suspect: u16 leaf. Not answered.
 /// - 7 objects: as 3
-/// - 8 gated root (format 26): as 1
+/// - 8 gated root: as 1
 ///
 /// Questions and answers share these fields:
 ///

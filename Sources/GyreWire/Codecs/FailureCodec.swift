@@ -1,7 +1,7 @@
 import GyreBase
 import GyreMessages
 
-/// The wire has ten kinds of failure. The other causes are sent as one of those, so that programs of every version can read them.
+/// The wire has ten kinds of failure. The other causes are sent as one of those.
 ///
 /// - 1 unavailable: u8 needed, u8 got
 /// - 2 unknown: u8 needed, u8 got

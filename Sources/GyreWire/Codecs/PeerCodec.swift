@@ -10,7 +10,7 @@ import NIOCore
 /// - 0x21 replicated: u64 tag, u8 outcome: 1 durable, 2 overloaded, 3 corrupt, 4 malformed, 5 hints full, 6 to 9 for a
 ///   proposal (`BallotCodec.swift`)
 /// - 0x22 fetch: u64 tag, name, flag whole record
-/// - 0x23 fetched: u64 tag, type: 1 counted record, 2 u64 digest, 3 absent, 4 corrupt, 5 overloaded. From format 26, the
+/// - 0x23 fetched: u64 tag, type: 1 counted record, 2 u64 digest, 3 absent, 4 corrupt, 5 overloaded. The
 ///   promised write ballot follows unless it is zero.
 /// - 0x24 forward: u64 tag, u32 timeout in ms, request
 /// - 0x25 forwarded: u64 tag, response
@@ -38,7 +38,7 @@ import NIOCore
 /// - 0x3F region: messages of links and the change feed
 /// - 0x40 strictness: the `strict-redis` setting and the switch of buckets to strict keys
 /// - 0x41 cut: u64 attempt, cut message
-/// - 0x42 clockProbe (format 26): u64 tag, clock probe
+/// - 0x42 clockProbe: u64 tag, clock probe
 ///
 /// Some of these need an explanation:
 ///

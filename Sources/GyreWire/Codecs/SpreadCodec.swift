@@ -12,7 +12,7 @@ private enum Kind {
 ///
 /// - 1 digest: u64 hash
 /// - 2 records: flag wants rest, list of records
-/// - 3 records with origins (format 29): flag wants rest, and a `RecordBatch` as it is stored
+/// - 3 records with origins: flag wants rest, and a `RecordBatch` as it is stored
 extension GossipMessage {
     /// Appends the kind, followed by its fields.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {

@@ -11,7 +11,7 @@ import NIOCore
 /// - 0x10 client request: u64 tag, u32 timeout in ms, request
 /// - 0x11 client response: u64 tag, response
 /// - 0x12 restore request: as 0x10, for a put with flag 32
-/// - 0x43 batch (format 27): see `MessageBatch`
+/// - 0x43 batch: see `MessageBatch`
 package enum Frame: Hashable, Sendable {
     /// The first frame, sent by the side that opened the connection.
     case hello(Hello)

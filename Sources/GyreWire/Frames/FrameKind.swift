@@ -10,7 +10,7 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case clientRequest = 0x10
     /// The answer to a client's request.
     case clientResponse = 0x11
-    /// A client's put that skips the limits for clients. Requires protocol version 17.
+    /// A client's put that skips the limits for clients.
     case restoreRequest = 0x12
     /// `PeerMessage.replicate`.
     case replicate = 0x20
@@ -48,33 +48,33 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case list = 0x34
     /// `PeerMessage.listed`.
     case listed = 0x35
-    /// `PeerMessage.traced`. Requires protocol version 2.
+    /// `PeerMessage.traced`.
     case traced = 0x36
-    /// `PeerMessage.lock`. This and the following kinds require protocol version 3.
+    /// `PeerMessage.lock`.
     case lock = 0x37
     /// `PeerMessage.clocks`.
     case clocks = 0x38
-    /// `PeerMessage.tombstones`. This and the following kinds require protocol version 4.
+    /// `PeerMessage.tombstones`.
     case tombstones = 0x39
-    /// `PeerMessage.access`. This and the following kinds require protocol version 5.
+    /// `PeerMessage.access`.
     case access = 0x3A
-    /// `PeerMessage.published`. Requires protocol version 6.
+    /// `PeerMessage.published`.
     case published = 0x3B
-    /// `PeerMessage.fetchTail`. This and the following kinds require protocol version 7.
+    /// `PeerMessage.fetchTail`.
     case fetchTail = 0x3C
     /// `PeerMessage.behind`.
     case behind = 0x3D
-    /// `PeerMessage.transaction`. Requires protocol version 10.
+    /// `PeerMessage.transaction`.
     case transaction = 0x3E
-    /// `PeerMessage.region`. Requires protocol version 16.
+    /// `PeerMessage.region`.
     case region = 0x3F
-    /// `PeerMessage.strictness`. Requires protocol version 20.
+    /// `PeerMessage.strictness`.
     case strictness = 0x40
-    /// `PeerMessage.cut`. Requires protocol version 24.
+    /// `PeerMessage.cut`.
     case cut = 0x41
-    /// `PeerMessage.clockProbe`. Requires protocol version 26.
+    /// `PeerMessage.clockProbe`.
     case clockProbe = 0x42
-    /// Several messages between nodes (`MessageBatch`). Requires protocol version 27.
+    /// Several messages between nodes (`MessageBatch`).
     case batch = 0x43
 
     /// Whether this kind is valid only during the handshake.

@@ -14,8 +14,7 @@ struct ReplicasCommand: AsyncParsableCommand {
             The command prints a plan and asks for confirmation. To see only the plan, use 'gyre plan replicas N'. \
             The cluster keeps serving reads and writes during the change.
 
-            Once N has been changed, the cluster's N overrides the --replicas setting of every node, and versions \
-            before 0.7.0 cannot open the data directories.
+            Once N has been changed, the cluster's N overrides the --replicas setting of every node.
             """)
 
     @Argument(help: "The new N, from 1 to 7. Omit it to show the current N.") var count: String?
