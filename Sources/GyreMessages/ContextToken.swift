@@ -51,6 +51,9 @@ package struct ContextToken: Hashable, Sendable {
 }
 
 /// Base64 (RFC 4648) in its two alphabets.
+///
+/// Foundation is not used, because the pure module `GyreRedis` reads and writes contexts. Foundation also lacks the
+/// URL-safe alphabet, and with a translation it takes six times as long for the context in each HTTP response.
 enum Base64 {
     /// The standard alphabet (§4).
     static let alphabet = Self.letters + Array("+/".utf8)

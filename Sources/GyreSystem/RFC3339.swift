@@ -1,11 +1,9 @@
 package import GyreBase
 
-#if canImport(Glibc)
-    import Glibc
-#elseif canImport(Musl)
-    import Musl
-#elseif canImport(Darwin)
-    import Darwin
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
 #endif
 
 /// Formats and parses timestamps such as `2026-12-21T15:30:00.123Z` (RFC 3339).
@@ -17,33 +15,16 @@ package enum RFC3339 {
     }
 
     private static let bytesMax = 40
+    private static let localBytes = "2026-12-21T15:30:00".utf8.count
+    private static let style = Date.ISO8601FormatStyle()
+    private static let styleWithMilliseconds = Date.ISO8601FormatStyle(includingFractionalSeconds: true)
+    private static let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
 
     /// Formats a time in UTC. A year after 9999 has more than four digits.
     package static func format(_ time: WallTime, precision: Precision = .seconds) -> String {
-        var seconds = time_t(time.milliseconds / 1_000)
-        var parts = tm()
-        let isConverted = gmtime_r(&seconds, &parts) != nil
-        precondition(isConverted, "the year of any 64-bit number of milliseconds fits in a tm")
-        var text = ""
-        func append(_ number: Int32, width: Int = 2, then separator: String) {
-            let digits = String(number)
-            text += String(repeating: "0", count: max(0, width - digits.utf8.count))
-            text += digits
-            text += separator
-        }
-        append(parts.tm_year + 1_900, width: 4, then: "-")
-        append(parts.tm_mon + 1, then: "-")
-        append(parts.tm_mday, then: "T")
-        append(parts.tm_hour, then: ":")
-        append(parts.tm_min, then: ":")
-        switch precision {
-        case .seconds:
-            append(parts.tm_sec, then: "Z")
-        case .milliseconds:
-            append(parts.tm_sec, then: ".")
-            append(Int32(time.milliseconds % 1_000), width: 3, then: "Z")
-        }
-        return text
+        // A `Date` is a floating-point number. The added quarter keeps it from falling into the previous millisecond.
+        let date = Date(timeIntervalSince1970: (Double(time.milliseconds) + 0.25) / 1_000)
+        return (precision == .seconds ? self.style : self.styleWithMilliseconds).format(date)
     }
 
     /// Parses a timestamp with a time zone. Returns nil for any other text, for a leap second, and for a time before 1970.
@@ -52,72 +33,40 @@ package enum RFC3339 {
     /// a millisecond are truncated.
     package static func parse(_ text: String) -> WallTime? {
         guard text.utf8.count <= self.bytesMax else { return nil }
-        var scanner = Scanner(rest: Array(text.utf8)[...])
-        guard let local = scanner.dateAndTime() else { return nil }
-        let fraction = scanner.skip(oneOf: ".") ? scanner.milliseconds() : 0
-        guard let offset = scanner.offsetSeconds(), scanner.rest.isEmpty, local >= offset else { return nil }
-        return WallTime(milliseconds: UInt64(local - offset) * 1_000 + fraction)
+        var rest = text.uppercased().utf8.map { $0 == UInt8(ascii: " ") ? UInt8(ascii: "T") : $0 }[...]
+        let local = String(decoding: rest.prefix(self.localBytes), as: UTF8.self) + "Z"
+        rest = rest.dropFirst(self.localBytes)
+        // Foundation turns February 30 into a day in March, so check that the date is written back unchanged.
+        guard let date = try? self.style.parse(local), self.style.format(date) == local else { return nil }
+        // Foundation would round the fraction, and ignore any text after the time zone.
+        var fraction: ArraySlice<UInt8> = []
+        if rest.first == UInt8(ascii: ".") {
+            fraction = rest.dropFirst().prefix(while: self.digits.contains)
+            rest = rest[fraction.endIndex...]
+        }
+        guard let offset = self.offsetSeconds(of: rest), let milliseconds = self.number(fraction + "000".utf8, width: 3)
+        else { return nil }
+        let seconds = Int(date.timeIntervalSince1970) - offset
+        return UInt64(exactly: seconds * 1_000 + milliseconds).map { WallTime(milliseconds: $0) }
     }
 
-    private struct Scanner {
-        private static let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
+    /// Converts `Z`, `+01`, `+0100` or `+01:00` to seconds east of UTC.
+    private static func offsetSeconds(of zone: ArraySlice<UInt8>) -> Int? {
+        if zone.elementsEqual("Z".utf8) { return 0 }
+        guard let sign = zone.first, "+-".utf8.contains(sign),
+            let hours = self.number(zone.dropFirst(), width: 2), hours < 24
+        else { return nil }
+        var rest = zone.dropFirst("+01".utf8.count)
+        if rest.isEmpty { rest += "00".utf8 }
+        rest.trimPrefix(":".utf8)
+        guard rest.count == 2, let minutes = self.number(rest, width: 2), minutes < 60 else { return nil }
+        return (hours * 60 + minutes) * (sign == UInt8(ascii: "-") ? -60 : 60)
+    }
 
-        var rest: ArraySlice<UInt8>
-
-        /// Reads `2026-12-21T15:30:00` as seconds since 1970, as if it were in UTC.
-        mutating func dateAndTime() -> Int? {
-            guard let year = self.number(width: 4), self.skip(oneOf: "-"),
-                let month = self.number(width: 2), self.skip(oneOf: "-"),
-                let day = self.number(width: 2), self.skip(oneOf: "Tt "),
-                let hour = self.number(width: 2), hour < 24, self.skip(oneOf: ":"),
-                let minute = self.number(width: 2), minute < 60, self.skip(oneOf: ":"),
-                let second = self.number(width: 2), second < 60
-            else { return nil }
-            var parts = tm()
-            parts.tm_year = year - 1_900
-            parts.tm_mon = month - 1
-            parts.tm_mday = day
-            parts.tm_hour = hour
-            parts.tm_min = minute
-            parts.tm_sec = second
-            let seconds = timegm(&parts)
-            // timegm normalizes its argument: February 30 becomes a day in March.
-            return parts.tm_mon == month - 1 && parts.tm_mday == day ? seconds : nil
-        }
-
-        /// Reads the digits after the decimal point.
-        mutating func milliseconds() -> UInt64 {
-            var total: UInt64 = 0
-            var unit: UInt64 = 100
-            while let digit = self.number(width: 1) {
-                total += UInt64(digit) * unit
-                unit /= 10
-            }
-            return total
-        }
-
-        /// Reads a time zone as seconds east of UTC.
-        mutating func offsetSeconds() -> Int? {
-            if self.skip(oneOf: "Zz") { return 0 }
-            let sign = self.rest.first == UInt8(ascii: "-") ? -1 : 1
-            guard self.skip(oneOf: "+-"), let hours = self.number(width: 2), hours < 24 else { return nil }
-            if self.rest.isEmpty { return sign * Int(hours) * 3_600 }
-            _ = self.skip(oneOf: ":")
-            guard let minutes = self.number(width: 2), minutes < 60 else { return nil }
-            return sign * Int(hours * 60 + minutes) * 60
-        }
-
-        mutating func skip(oneOf characters: String) -> Bool {
-            guard let first = self.rest.first, characters.utf8.contains(first) else { return false }
-            self.rest.removeFirst()
-            return true
-        }
-
-        private mutating func number(width: Int) -> Int32? {
-            let field = self.rest.prefix(width)
-            guard field.count == width, field.allSatisfy(Self.digits.contains) else { return nil }
-            self.rest.removeFirst(width)
-            return field.reduce(0) { $0 * 10 + Int32($1 - Self.digits.lowerBound) }
-        }
+    /// The value of the first `width` bytes, or nil unless all of them are digits.
+    private static func number(_ text: ArraySlice<UInt8>, width: Int) -> Int? {
+        let field = text.prefix(width)
+        guard field.count == width, field.allSatisfy(self.digits.contains) else { return nil }
+        return Int(String(decoding: field, as: UTF8.self))
     }
 }
