@@ -84,35 +84,39 @@ package final class TLSClient: Sendable {
     }
 
     private static func certificates(_ path: String) throws(TLSFileError) -> [NIOSSLCertificate] {
-        let found = try Self.blocks(path).compactMap(\.certificate)
-        guard !found.isEmpty else { throw TLSFileError(path, "contains no certificate in PEM format") }
-        do { return try found.map { try NIOSSLCertificate(bytes: $0, format: .der) } } catch {
+        // NIOSSL would skip every block with OpenSSL's label but the first.
+        let text = try Self.pem(path).text.replacing("TRUSTED CERTIFICATE-----", with: "CERTIFICATE-----")
+        guard text.contains("CERTIFICATE-----") else {
+            throw TLSFileError(path, "contains no certificate in PEM format")
+        }
+        do { return try NIOSSLCertificate.fromPEMBytes(Array(text.utf8)) } catch {
             throw TLSFileError(path, "contains a damaged certificate")
         }
     }
 
     private static func key(_ path: String) throws(TLSFileError) -> NIOSSLPrivateKey {
-        guard let block = try Self.blocks(path).first(where: \.isKey) else {
+        let pem = try Self.pem(path)
+        guard pem.text.contains("PRIVATE KEY-----") else {
             throw TLSFileError(path, "contains no private key in PEM format")
         }
-        guard !block.isEncrypted else {
+        guard !pem.hasEncryptedKey else {
             throw TLSFileError(path, "contains a private key with a passphrase, which is not supported")
         }
-        do { return try NIOSSLPrivateKey(bytes: Array(block.text.utf8), format: .pem) } catch {
+        do { return try NIOSSLPrivateKey(bytes: Array(pem.text.utf8), format: .pem) } catch {
             throw TLSFileError(path, "contains a damaged private key")
         }
     }
 
-    private static func blocks(_ path: String) throws(TLSFileError) -> [PEMBlock] {
+    private static func pem(_ path: String) throws(TLSFileError) -> PEMText {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         defer { if descriptor >= 0 { close(descriptor) } }
-        guard descriptor >= 0, let bytes = FileBytes.read(descriptor, bytesMax: PEMBlock.fileBytesMax) else {
+        guard descriptor >= 0, let bytes = FileBytes.read(descriptor, bytesMax: PEMText.fileBytesMax) else {
             throw TLSFileError(path, "cannot be read: \(String(cString: strerror(errno)))")
         }
-        guard bytes.count <= PEMBlock.fileBytesMax else {
-            throw TLSFileError(path, "is larger than \(PEMBlock.fileBytesMax >> 20) MiB")
+        guard bytes.count <= PEMText.fileBytesMax else {
+            throw TLSFileError(path, "is larger than \(PEMText.fileBytesMax >> 20) MiB")
         }
-        do { return try PEMBlock.blocks(in: bytes) } catch { throw TLSFileError(path, "\(error)") }
+        return PEMText(bytes)
     }
 
     private static func stamp(_ path: String) -> Stamp? {

@@ -153,11 +153,16 @@ struct CertificateFilesTests {
                 sed 's/$/\\r/' k >windows-key; chmod 600 windows-key
                 openssl genpkey -algorithm ec -pkeyopt ec_paramgen_curve:P-256 | cat - k >two-keys; chmod 600 two-keys
                 (grep BEGIN c; grep -v CERT c | tr -d '\\n'; echo; grep END c) >one-line
+                sed 's/.*/  & /' c >indented; iconv -t UTF-16 c >wide; (printf 'Gr\\374n\\n'; cat c) >latin1
+                openssl x509 -in c -addtrust serverAuth -out trusted
                 """)
             for (certificate, key) in [("c", "k"), ("windows", "windows-key"), ("one-line", "k")] {
                 #expect(Self.failure(workshop, certificate, key, "c") == kind, "\(script): \(certificate) \(key)")
             }
             guard kind == nil else { continue }
+            for saved in ["indented", "wide", "latin1", "trusted"] {
+                #expect(Self.failure(workshop, saved, "k", saved) == nil, "\(script): \(saved)")
+            }
             #expect(Self.failure(workshop, "c", "two-keys", "c") == nil, "\(script)")
             let loaded = try CertificateFiles(workshop, "windows", "windows-key", "c").load()
             #expect(loaded.name == nil && loaded.hosts == ["own.example"])

@@ -144,4 +144,26 @@ final class TestCertificates {
         #expect(failures == 0)
         for server in servers { try await server.stop() }
     }
+
+    @Test func aClientReadsCertificatesAsPeopleSaveThem() async throws {
+        let certificates = try TestCertificates(nodes: ["test"])
+        let stranger = try TestCertificates(nodes: [])
+        let server = try await self.start(certificates, ["require"])[0]
+        let first = try String(contentsOfFile: stranger.authority, encoding: .utf8)
+        let own = try String(contentsOfFile: certificates.authority, encoding: .utf8)
+        let bundles = [
+            "\u{FEFF}" + own.replacing("\n", with: "\r\n"), "  " + own.replacing("\n", with: " \n  "),
+            own.replacing("CERTIFICATE", with: "TRUSTED CERTIFICATE"),
+            own.replacing("CERTIFICATE", with: "X509 CERTIFICATE"),
+        ]
+        for bundle in bundles {
+            try Data((first + bundle).utf8).write(to: URL(fileURLWithPath: certificates.path + "/bundle.pem"))
+            var options = certificates.client()
+            options.tls = TLSOptions(authorities: certificates.path + "/bundle.pem")
+            let client = try GyreClient(nodes: [server.address], options: options)
+            await #expect(throws: Never.self, "\(bundle)") { try await client.put(bucket: "b", key: "k", value: "v") }
+            await client.close()
+        }
+        try await server.stop()
+    }
 }

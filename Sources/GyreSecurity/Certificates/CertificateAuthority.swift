@@ -40,7 +40,7 @@ struct CertificateAuthority {
     }
 
     /// Creates a CA, and returns it with its private key as a PEM block.
-    static func make(cluster: String, days: Int, now: WallTime) throws -> (CertificateAuthority, key: PEMBlock) {
+    static func make(cluster: String, days: Int, now: WallTime) throws -> (CertificateAuthority, key: PEMDocument) {
         let key = P256.Signing.PrivateKey()
         let owner = Certificate.PublicKey(key.publicKey)
         let identifier = SubjectKeyIdentifier(hash: owner)
@@ -61,7 +61,7 @@ struct CertificateAuthority {
             },
             issuerPrivateKey: Certificate.PrivateKey(key))
         let authority = CertificateAuthority(cluster: cluster, certificate: certificate, key: .init(key))
-        return (authority, PEMBlock("PRIVATE KEY", Array(key.derRepresentation)))
+        return (authority, PEMDocument(type: "PRIVATE KEY", derBytes: Array(key.derRepresentation)))
     }
 
     private init(cluster: String, certificate: Certificate, key: Certificate.PrivateKey) {
@@ -74,7 +74,7 @@ struct CertificateAuthority {
     /// would reject it after that.
     func certify(
         _ role: CertifiedName.Role, _ name: String, hosts: [HostName], days: Int, now: WallTime
-    ) throws -> (Certificate, key: PEMBlock) {
+    ) throws -> (Certificate, key: PEMDocument) {
         let key = P256.Signing.PrivateKey()
         let owner = Certificate.PublicKey(key.publicKey)
         let uri = CertifiedName(cluster: self.cluster, role: role, name: name).description
@@ -96,7 +96,7 @@ struct CertificateAuthority {
                 SubjectAlternativeNames([.uniformResourceIdentifier(uri)] + hosts.map(\.name))
             },
             issuerPrivateKey: self.key)
-        return (certificate, PEMBlock("PRIVATE KEY", Array(key.derRepresentation)))
+        return (certificate, PEMDocument(type: "PRIVATE KEY", derBytes: Array(key.derRepresentation)))
     }
 
     /// Returns a random 127-bit serial number, which is positive and short enough for every implementation.
@@ -109,14 +109,5 @@ struct CertificateAuthority {
 
     private static func cut(_ text: String, _ count: Int) -> String {
         String(String.UnicodeScalarView(text.unicodeScalars.prefix(count)))
-    }
-}
-
-extension Certificate {
-    /// Encodes the certificate as a PEM block.
-    func makeBlock() throws -> PEMBlock {
-        var serializer = DER.Serializer()
-        try serializer.serialize(self)
-        return PEMBlock("CERTIFICATE", serializer.serializedBytes)
     }
 }

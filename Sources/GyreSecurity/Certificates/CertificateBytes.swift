@@ -32,7 +32,7 @@ struct CertificateBytes {
         let roots = try self.certificates(self.files.authorities, self.authorities)
         let signers = try self.signers(of: leaf, chain, roots, now)
         return LoadedCertificate(
-            chain: try self.bytes(chain), key: Array(key.text.utf8), authorities: try self.bytes(roots),
+            chain: try self.bytes(chain), key: Array(key.pemString.utf8), authorities: try self.bytes(roots),
             name: CertifiedName(leaf), hosts: CertificateFacts(leaf).hosts,
             expires: signers.map(\.expires).reduce(leaf.expires, min),
             renewal: CertificateRenewal(leaf, signers: signers), digest: self.digest)
@@ -43,7 +43,7 @@ struct CertificateBytes {
     }
 
     private func bytes(_ certificates: [Certificate]) throws(CertificateFileError) -> [[UInt8]] {
-        do { return try certificates.map { try $0.makeBlock().bytes } } catch {
+        do { return try certificates.map { try $0.serializeAsPEM().derBytes } } catch {
             throw CertificateFileError(.malformed, self.files.certificate, "\(error)", cure: "create a new certificate")
         }
     }
@@ -52,18 +52,13 @@ struct CertificateBytes {
 
     /// Returns the key that matches the certificate. The file may contain other keys, as it briefly does during a
     /// renewal.
-    private func matchingKey(_ chain: [Certificate]) throws(CertificateFileError) -> PEMBlock {
+    private func matchingKey(_ chain: [Certificate]) throws(CertificateFileError) -> PEMDocument {
         let path = self.files.key
         let blocks = try CertificateFiles.blocks(of: path, self.key).filter(\.isKey)
         guard !blocks.isEmpty else {
             throw CertificateFileError(
                 .malformed, path, "contains no private key in PEM format",
                 cure: "use the key file, which has a header such as BEGIN PRIVATE KEY")
-        }
-        guard !blocks.contains(where: \.isEncrypted) else {
-            throw CertificateFileError(
-                .malformed, path, "the private key is protected by a passphrase, which is not supported",
-                cure: "remove the passphrase with 'openssl pkey -in \(path) -out NEW'")
         }
         var others: [Certificate.PublicKey] = []
         for block in blocks {
@@ -195,9 +190,8 @@ private struct SignerSearch {
 extension Certificate.PrivateKey {
     /// Parses a private key. Returns nil for a type that BoringSSL's default settings, and therefore peers, do not
     /// accept.
-    init?(_ block: PEMBlock) {
-        let document = PEMDocument(type: block.label, derBytes: block.bytes)
-        guard let key = try? Certificate.PrivateKey(pemDocument: document) else { return nil }
+    init?(_ block: PEMDocument) {
+        guard let key = try? Certificate.PrivateKey(pemDocument: block) else { return nil }
         guard
             P256.Signing.PublicKey(key.publicKey) != nil || P384.Signing.PublicKey(key.publicKey) != nil
                 || key.supportedSignatureAlgorithms.contains(.sha256WithRSAEncryption)

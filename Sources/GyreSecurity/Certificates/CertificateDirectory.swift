@@ -1,6 +1,7 @@
 import Glibc
 import GyreBase
 import GyreSystem
+import SwiftASN1
 import X509
 
 /// A failure to create a certificate, with a human-readable message.
@@ -109,7 +110,7 @@ package struct CertificateDirectory: Sendable {
     private func write(
         _ authority: CertificateAuthority, and others: [Certificate]
     ) throws(CertificateMakingError) -> MadeCertificate {
-        let blocks = try self.made { try ([authority.certificate] + others).map { try $0.makeBlock() } }
+        let blocks = try self.made { try ([authority.certificate] + others).map { try $0.serializeAsPEM() } }
         try self.write(blocks, to: self.authorities, mode: 0o644)
         return MadeCertificate(
             certificate: self.authorities, key: self.authorityKey, facts: CertificateFacts(authority.certificate),
@@ -164,7 +165,7 @@ package struct CertificateDirectory: Sendable {
             let (certificate, key) = try self.made {
                 try authority.certify(role, name, hosts: names, days: days, now: .current)
             }
-            let block = try self.made { try certificate.makeBlock() }
+            let block = try self.made { try certificate.serializeAsPEM() }
             // Keep the old key until the new certificate is written. A server may read the files at any moment, and the
             // power may fail.
             try self.write([key] + old.keys, to: file + "-key.pem", mode: 0o600)
@@ -179,13 +180,13 @@ package struct CertificateDirectory: Sendable {
     /// example, a node called `ca` must not overwrite the CA's files.
     private func previous(
         _ file: String, _ wanted: CertifiedName
-    ) throws(CertificateMakingError) -> (certificate: Certificate?, keys: [PEMBlock]) {
+    ) throws(CertificateMakingError) -> (certificate: Certificate?, keys: [PEMDocument]) {
         func refusal(_ path: String) -> CertificateMakingError {
             CertificateMakingError(
                 wrongUse: "\(path) already exists and does not belong to \(wanted); move it or use a different --dir")
         }
         var certificate: Certificate?
-        var keys: [PEMBlock] = []
+        var keys: [PEMDocument] = []
         if SmallFile.exists(file + ".pem") {
             let blocks = try? CertificateFiles.blocks(of: file, CertificateFiles.read(file + ".pem").bytes)
             let found = (try? CertificateFiles.certificates(of: file, blocks ?? []))?.first
@@ -224,9 +225,9 @@ package struct CertificateDirectory: Sendable {
 
     // MARK: - Files
 
-    private func write(_ blocks: [PEMBlock], to path: String, mode: mode_t) throws(CertificateMakingError) {
+    private func write(_ blocks: [PEMDocument], to path: String, mode: mode_t) throws(CertificateMakingError) {
         do throws(FileError) {
-            try AtomicFile.write(Array(blocks.map(\.text).joined().utf8), to: path, mode: mode)
+            try AtomicFile.write(Array(blocks.map { $0.pemString + "\n" }.joined().utf8), to: path, mode: mode)
         } catch { throw CertificateMakingError(error) }
     }
 

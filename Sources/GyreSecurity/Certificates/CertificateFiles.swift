@@ -92,7 +92,7 @@ package struct CertificateFiles: Hashable, Sendable {
 
     static func read(_ path: String) throws(CertificateFileError) -> SmallFile {
         let file: SmallFile
-        do throws(FileError) { file = try SmallFile.read(path, bytesMax: PEMBlock.fileBytesMax) } catch {
+        do throws(FileError) { file = try SmallFile.read(path, bytesMax: PEMText.fileBytesMax) } catch {
             let cure =
                 error.code == EACCES
                 ? "give this user read permission" : "check the path, or create the files with 'gyre certs'"
@@ -102,9 +102,9 @@ package struct CertificateFiles: Hashable, Sendable {
             throw CertificateFileError(
                 .unreadable, path, "is not a regular file", cure: "specify the path of a PEM file")
         }
-        guard file.bytes.count <= PEMBlock.fileBytesMax else {
+        guard file.bytes.count <= PEMText.fileBytesMax else {
             throw CertificateFileError(
-                .unreadable, path, "is larger than \(PEMBlock.fileBytesMax >> 20) MiB",
+                .unreadable, path, "is larger than \(PEMText.fileBytesMax >> 20) MiB",
                 cure: "check that this is the right file")
         }
         return file
@@ -139,14 +139,21 @@ package struct CertificateFiles: Hashable, Sendable {
         return Array(groups.prefix(Int(max(0, getgroups(count, &groups)))))
     }
 
-    static func blocks(of path: String, _ bytes: [UInt8]) throws(CertificateFileError) -> [PEMBlock] {
-        do throws(PEMBlock.Problem) { return try PEMBlock.blocks(in: bytes) } catch {
-            throw CertificateFileError(.malformed, path, "\(error)", cure: "copy the file again")
+    static func blocks(of path: String, _ bytes: [UInt8]) throws(CertificateFileError) -> [PEMDocument] {
+        let pem = PEMText(bytes)
+        guard !pem.hasEncryptedKey else {
+            throw CertificateFileError(
+                .malformed, path, "the private key is protected by a passphrase, which is not supported",
+                cure: "remove the passphrase with 'openssl pkey -in \(path) -out NEW'")
+        }
+        do { return try PEMDocument.parseMultiple(pemString: pem.text) } catch {
+            throw CertificateFileError(
+                .malformed, path, "contains a damaged or incomplete PEM block", cure: "copy the file again")
         }
     }
 
     /// Parses the certificates of a file, in order. Throws if there are none.
-    static func certificates(of path: String, _ blocks: [PEMBlock]) throws(CertificateFileError) -> [Certificate] {
+    static func certificates(of path: String, _ blocks: [PEMDocument]) throws(CertificateFileError) -> [Certificate] {
         var certificates: [Certificate] = []
         for bytes in blocks.compactMap(\.certificate) {
             do { certificates.append(try Certificate(derEncoded: bytes)) } catch {
