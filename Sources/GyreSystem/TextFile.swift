@@ -1,21 +1,53 @@
-/// Decodes text files in the encodings that editors and shells produce.
-package enum TextFile {
-    private static let mark: [UInt8] = [0xEF, 0xBB, 0xBF]
+#if canImport(FoundationEssentials)
+    import FoundationEssentials
+#else
+    import Foundation
+#endif
 
-    /// Returns the text of a file as UTF-8 without a byte order mark. UTF-16 with a byte order mark, which PowerShell
-    /// writes, is converted. Any other contents are returned unchanged, even if they are invalid.
-    package static func utf8(_ file: [UInt8]) -> [UInt8] {
-        var text = (self.fromUTF16(file) ?? file)[...]
-        // There may be several marks, because a tool that treats the mark as text prepends another.
-        while text.starts(with: self.mark) { text = text.dropFirst(self.mark.count) }
-        return Array(text)
+#if canImport(Glibc)
+    import Glibc
+#elseif canImport(Musl)
+    import Musl
+#elseif canImport(Darwin)
+    import Darwin
+#endif
+
+/// Reads small text files, such as settings and passwords.
+package enum TextFile {
+    /// Why a file cannot be used. The message names the file, and never repeats its contents.
+    package enum Failure: Error, CustomStringConvertible {
+        case unreadable(FileError)
+        case tooLarge(path: String, bytesMax: Int)
+        case notText(path: String)
+
+        package var description: String {
+            switch self {
+            case .unreadable(let error): error.description
+            case .tooLarge(let path, let bytesMax): "\(path) is larger than the limit of \(bytesMax) bytes"
+            case .notText(let path): "\(path) is not UTF-8 text; save it as UTF-8"
+            }
+        }
     }
 
-    private static func fromUTF16(_ file: [UInt8]) -> [UInt8]? {
-        let isLittle = file.starts(with: [0xFF, 0xFE])
-        guard isLittle || file.starts(with: [0xFE, 0xFF]), file.count.isMultiple(of: 2) else { return nil }
-        let (high, low) = isLittle ? (1, 0) : (0, 1)
-        let units = stride(from: 0, to: file.count, by: 2).map { UInt16(file[$0 + high]) << 8 | UInt16(file[$0 + low]) }
-        return String(validating: units, as: UTF16.self).map { Array($0.utf8) }
+    /// Returns the text of a file, or of standard input for `-`, without a byte order mark. Line endings are unchanged.
+    ///
+    /// The text is UTF-8. A regular file may also be UTF-16 with a byte order mark, which PowerShell writes.
+    package static func read(_ path: String, bytesMax: Int) throws(Failure) -> String {
+        let descriptor = path == "-" ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { throw .unreadable(FileError("open", path)) }
+        defer { close(descriptor) }
+        var status = stat()
+        guard fstat(descriptor, &status) == 0, let bytes = FileBytes.read(descriptor, bytesMax: bytesMax) else {
+            throw .unreadable(FileError("read", path))
+        }
+        guard bytes.count <= bytesMax else { throw .tooLarge(path: path, bytesMax: bytesMax) }
+        // The call that takes the encoding from a byte order mark needs the path of a regular file, and has no size
+        // limit. It can fail only to decode, because the file has just been read.
+        var encoding = String.Encoding.utf8
+        let text =
+            path != "-" && status.st_mode & S_IFMT == S_IFREG
+            ? try? String(contentsOfFile: path, usedEncoding: &encoding) : String(bytes: bytes, encoding: .utf8)
+        guard let text else { throw .notText(path: path) }
+        return text
     }
 }

@@ -1,17 +1,11 @@
-import Glibc
 import GyreSystem
 
 /// Reads the small text files that hold profiles and tokens. An error never repeats their contents.
 enum CredentialFile {
     static func read(_ path: String, bytesMax: Int) throws(S3Error) -> [UInt8] {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else { throw S3Error.settings(FileError("read", path).description) }
-        defer { close(descriptor) }
-        guard let bytes = FileBytes.read(descriptor, bytesMax: bytesMax) else {
-            throw S3Error.settings(FileError("read", path).description)
+        do { return Array(try TextFile.read(path, bytesMax: bytesMax).utf8) } catch {
+            throw S3Error.settings(error.description)
         }
-        guard bytes.count <= bytesMax else { throw S3Error.settings("\(path) is longer than \(bytesMax) bytes") }
-        return TextFile.utf8(bytes)
     }
 
     /// Reads the token in the file that the environment variable `variable` names.

@@ -156,7 +156,7 @@ struct EarlierBench {
     private(set) var fields: [String: String]
 
     init(path: String) throws {
-        let bytes = Array(try StandardStreams.readText(path, bytesMax: 1 << 20))
+        let bytes = Array(try StandardStreams.readText(path, bytesMax: 1 << 20).utf8)
         var reader = JSONReader(bytes)
         guard let document = try? JSONDecoder().decode(Document.self, from: Data(bytes)),
             case .object(let fields)? = reader.document()

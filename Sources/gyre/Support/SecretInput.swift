@@ -1,5 +1,4 @@
 import Glibc
-import GyreSystem
 
 /// Reads secrets from a prompt or a file. A secret is never an argument, because every user of the machine could see
 /// it.
@@ -8,31 +7,27 @@ enum SecretInput {
 
     /// The first line of a file, or of standard input for `-`.
     static func read(_ path: String) throws -> String {
-        let bytes: [UInt8]
-        do { bytes = try StandardStreams.readText(path, bytesMax: Self.bytesMax) } catch {
-            throw CommandFailure(.inputOutput, "\(error)")
-        }
-        let line = bytes.prefix { $0 != UInt8(ascii: "\n") && $0 != UInt8(ascii: "\r") }
+        let file = try StandardStreams.readText(path, bytesMax: Self.bytesMax)
+        let line = Self.unmarked(String(file.unicodeScalars.prefix { $0 != "\n" && $0 != "\r" }))
         guard !line.isEmpty else {
             throw CommandFailure(.usage, "the first line of \(path) is empty; it must contain the secret")
         }
         // Reject zero bytes: UTF-16 text without a byte order mark can pass as UTF-8 in which every other byte is zero.
-        guard !line.contains(0), let text = String(validating: line, as: UTF8.self) else {
+        guard !line.utf8.contains(0) else {
             throw CommandFailure(.usage, "the first line of \(path) is not UTF-8 text; save the file as UTF-8")
         }
-        if [text.first, text.last].contains(where: { $0?.isWhitespace ?? false }) {
+        if [line.first, line.last].contains(where: { $0?.isWhitespace ?? false }) {
             StandardStreams.writeError(
                 "gyre: the secret in \(path) begins or ends with whitespace, which counts as part of the secret")
         }
-        return text
+        return line
     }
 
-    /// Removes a leading byte order mark and a trailing carriage return. A secret in an environment variable can
+    /// Removes leading byte order marks and a trailing carriage return. A secret in an environment variable can
     /// contain both if it was set with `$(cat FILE)`.
     static func unmarked(_ text: String) -> String {
-        var bytes = TextFile.utf8(Array(text.utf8))
-        if bytes.last == UInt8(ascii: "\r") { bytes.removeLast() }
-        return String(decoding: bytes, as: UTF8.self)
+        let scalars = text.unicodeScalars.drop { $0 == "\u{FEFF}" }
+        return String(scalars.last == "\r" ? scalars.dropLast() : scalars)
     }
 
     /// Prompts for a secret on the terminal, with echo turned off.

@@ -79,9 +79,12 @@ enum StandardStreams {
         return bytes
     }
 
-    /// Reads a text file like `read`, and returns it as UTF-8 without a byte order mark.
-    static func readText(_ path: String, bytesMax: Int) throws(InputError) -> [UInt8] {
-        TextFile.utf8(try self.read(path, bytesMax: bytesMax))
+    /// Reads a text file like `read`, in the encodings that `TextFile` accepts.
+    static func readText(_ path: String, bytesMax: Int) throws(CommandFailure) -> String {
+        do { return try TextFile.read(path, bytesMax: bytesMax) } catch {
+            if case .notText = error { throw CommandFailure(.usage, "\(error)") }
+            throw CommandFailure(.inputOutput, "\(error)")
+        }
     }
 
     /// Returns whether all bytes were written. On failure, `errno` has the cause.

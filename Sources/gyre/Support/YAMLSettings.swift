@@ -34,10 +34,7 @@ enum YAMLSettings {
     static func read(
         _ file: String, names: Set<String>?, lists: Set<String> = []
     ) throws(CommandFailure) -> [String: Value] {
-        let bytes: [UInt8]
-        do { bytes = try StandardStreams.readText(file, bytesMax: 1 << 20) } catch {
-            throw CommandFailure(.inputOutput, "\(error)")
-        }
+        let bytes = Array(try StandardStreams.readText(file, bytesMax: 1 << 20).utf8)
         let named: [String: Value?]
         do { named = try Self.parsed(bytes) } catch {
             throw CommandFailure(.usage, "\(file) is not valid YAML: \(error)")
@@ -59,9 +56,6 @@ enum YAMLSettings {
     private static func parsed(_ bytes: [UInt8]) throws(Failure) -> [String: Value?] {
         guard !bytes.isEmpty else { return [:] }
         let lines = bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false)
-        if let index = lines.firstIndex(where: { String(validating: $0, as: UTF8.self) == nil }) {
-            throw Failure(line: index + 1, reason: "the text is not valid UTF-8; save the file as UTF-8")
-        }
         var parser = yaml_parser_t()
         guard yaml_parser_initialize(&parser) == 1 else { throw Failure(line: nil, reason: "out of memory") }
         defer { yaml_parser_delete(&parser) }
