@@ -145,7 +145,7 @@ struct CSVReader {
                 while self.isPadded, cell.last == Self.space { cell.removeLast() }
             }
             guard let text = String(validating: cell, as: UTF8.self), !cell.contains(0) else {
-                throw LineReader.notText
+                throw self.style.encoding.mismatch
             }
             guard cells.count < Self.columnsMax else {
                 throw TableError("too large: a row can have at most \(Self.columnsMax) cells")

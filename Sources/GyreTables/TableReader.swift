@@ -27,6 +27,8 @@ package struct TableStyle: Sendable {
     package var isPlain = false
     /// The column or field that contains the key, for a file that does not have the layout of an export.
     package var keyColumn: String?
+    /// The encoding of a file that is read. Files are always written in UTF-8.
+    package var encoding = TextEncoding.utf8
 
     package init(_ format: TableFormat) { self.format = format }
 }
@@ -46,7 +48,8 @@ package struct TableReader {
 
     /// `more` returns the next chunk of the file, or an empty buffer at the end.
     package init(_ style: TableStyle, more: @escaping () throws -> ByteBuffer) throws {
-        (self.style, self.lines) = (style, LineReader(more))
+        self.style = style
+        self.lines = try LineReader(style.encoding, more: more)
         guard style.format == .csv else { return }
         do { self.csv = try CSVReader(&self.lines, style) } catch let error as TableError {
             throw error.at(self.lines.number)
@@ -93,7 +96,7 @@ package struct TableReader {
                 }
                 continue
             }
-            guard let text = String(validating: line.bytes, as: UTF8.self) else { throw LineReader.notText }
+            guard let text = String(validating: line.bytes, as: UTF8.self) else { throw self.style.encoding.mismatch }
             guard line.bytes.first(where: { $0 > 32 }) == UInt8(ascii: "{") else {
                 throw TableError("each line must be one JSON object; to convert a JSON array, use jq -c '.[]'")
             }

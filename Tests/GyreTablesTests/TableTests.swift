@@ -18,10 +18,13 @@ struct TableTests {
         """#
 
     private static func convert(
-        _ file: some Sequence<UInt8>, _ from: TableFormat, to: TableFormat = .jsonl, piece: Int = 4_096
+        _ file: some Sequence<UInt8>, _ from: TableFormat, to: TableFormat = .jsonl, piece: Int = 4_096,
+        encoding: String = "UTF-8"
     ) throws -> [UInt8] {
         var rest = ByteBuffer(bytes: file)
-        var reader = try TableReader(TableStyle(from)) {
+        var style = TableStyle(from)
+        style.encoding = try #require(TextEncoding(encoding))
+        var reader = try TableReader(style) {
             rest.readSlice(length: min(piece, rest.readableBytes)) ?? rest
         }
         var writer = TableWriter(TableStyle(to))
@@ -35,11 +38,45 @@ struct TableTests {
     func everythingComesBackInEachEncoding(format: TableFormat, piece: Int) throws {
         let file = try Self.convert(Self.sample.utf8, .jsonl, to: format)
         let little = ("\u{FEFF}" + Self.text(file)).utf16.flatMap { [UInt8($0 & 255), UInt8($0 >> 8)] }
+        let big = ("\u{FEFF}" + Self.text(file)).utf16.flatMap { [UInt8($0 >> 8), UInt8($0 & 255)] }
         let oldMac = file.filter { $0 != 13 }.map { $0 == 10 ? 13 : $0 }
-        for saved in [file, little, oldMac] {
-            #expect(Self.text(try Self.convert(saved, format, piece: piece)) == Self.sample)
+        for (saved, encoding) in [
+            (file, "utf-8"), (oldMac, "utf-8"), (little, "utf-16"), (little, "utf-16le"), (big, "utf-16"),
+        ] {
+            #expect(Self.text(try Self.convert(saved, format, piece: piece, encoding: encoding)) == Self.sample)
         }
     }
+
+    /// Windows-1258 delays a final letter, and 100,000 euro signs exceed the converter's output buffer.
+    @Test(arguments: [
+        ("latin1", 0xE9, "é", 1), ("windows-1252", 0x80, "€", 100_000), ("windows-1258", 0x61, "a", 1),
+    ])
+    func singleByteEncodingsAreConverted(encoding: String, byte: UInt8, letter: String, count: Int) throws {
+        let file = Array("key,value\na,".utf8) + Array(repeating: byte, count: count)
+        let value = String(repeating: letter, count: count)
+        let line = Self.text(try Self.convert(file, .csv, piece: 1 << 20, encoding: encoding))
+        #expect(line == #"{"key":"a","type":"string","value":"\#(value)"}"# + "\n")
+    }
+
+    @Test(arguments: [1, 4_096])
+    func invalidBytesNameTheLineAndTheOption(piece: Int) {
+        let start = Array("key,value\na,1\nb,".utf8)
+        let wide: [UInt8] = start.flatMap { [$0, 0] }
+        let cases: [(file: [UInt8], encoding: String, line: Int)] = [
+            (start + [0xE9, 10], "utf-8", 3), (start + [0xC3], "utf-8", 3), (start + [0x81, 10], "windows-1252", 3),
+            ([0xFF, 0xFE] + wide, "utf-8", 1), (wide, "utf-8", 1), (wide + [0x31], "utf-16le", 3),
+        ]
+        for (file, encoding, line) in cases {
+            let error = #expect(throws: TableError.self) {
+                try Self.convert(file, .csv, piece: piece, encoding: encoding)
+            }
+            let text = error?.description ?? ""
+            #expect(text.hasPrefix("line \(line): ") && text.contains("--encoding"), "\(text)")
+        }
+    }
+
+    @Test(arguments: ["", "klingon"])
+    func anUnknownEncodingIsRefused(name: String) { #expect(TextEncoding(name) == nil) }
 
     @Test(arguments: [
         "key,value\na,\"1,5\"\n", "\u{FEFF}Key;Value\r\n;\r\n\r\na;1,5", "Prices, 2030\n\nvalue\tkey\n1,5\ta\n",

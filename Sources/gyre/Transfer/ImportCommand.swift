@@ -1,4 +1,5 @@
 import ArgumentParser
+import GyreTables
 
 /// Imports keys from a file or a Redis server into a cluster.
 struct ImportCommand: AsyncParsableCommand {
@@ -32,12 +33,26 @@ struct ImportCommand: AsyncParsableCommand {
             """
     )
     var keyColumn: String?
+    @Option(
+        help: """
+            Character encoding of a JSON Lines or CSV file, such as windows-1252, latin1 or utf-16. 'iconv --list' \
+            prints all names. Default: UTF-8.
+            """,
+        transform: Self.encoding(named:))
+    var encoding: TextEncoding?
     @OptionGroup var cluster: ClusterOptions
 
     var isServer: Bool { self.source.contains("://") }
     /// The file name without `.gz`, which determines the format. Compression is detected from the contents.
     var uncompressedName: String {
         self.source.lowercased().hasSuffix(".gz") ? String(self.source.dropLast(".gz".count)) : self.source
+    }
+
+    private static func encoding(named name: String) throws -> TextEncoding {
+        guard let encoding = TextEncoding(name) else {
+            throw ValidationError("unknown encoding; use a name such as utf-8, utf-16, windows-1252 or latin1")
+        }
+        return encoding
     }
 
     func validate() throws {
@@ -56,13 +71,18 @@ struct ImportCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
-        guard let style = try self.table.style(for: self.uncompressedName, keyColumn: self.keyColumn) else {
+        guard var style = try self.table.style(for: self.uncompressedName, keyColumn: self.keyColumn) else {
+            guard self.encoding == nil else {
+                throw ValidationError(
+                    "--encoding applies only to JSON Lines and CSV; name the file *.jsonl or *.csv, or add --format")
+            }
             return try await self.cluster.withClient { try await RedisImport(self, $0).run() }
         }
         guard !self.isServer, !self.redis.prune, !self.redis.skipUnsupported else {
             throw ValidationError(
                 "JSON Lines and CSV can be imported only from a file, and do not support --prune or --skip-unsupported")
         }
-        try await self.cluster.withClient { try await TableImport.run(self, style, $0) }
+        style.encoding = self.encoding ?? .utf8
+        try await self.cluster.withClient { [style] in try await TableImport.run(self, style, $0) }
     }
 }

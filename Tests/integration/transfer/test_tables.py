@@ -45,8 +45,9 @@ def test_every_type_survives_export_and_import(nodes, tmp_path):
     with open(tmp_path / "saved.csv", "w", encoding="utf-16", newline="") as file:
         csv.writer(file, delimiter=";").writerows([["Our keys"], [], *rows, [""] * 8])
     for database, name in enumerate(["a.jsonl", "a.csv", "saved.csv"], 1):
+        flags = [f"--bucket=redis:{database}", *(["--encoding=utf-16"] if name == "saved.csv" else [])]
         for outcome in "written", "equal":
-            assert nodes[0].gyre("import", tmp_path / name, f"--bucket=redis:{database}").stdout.endswith(f": {len(before)} {outcome}\n")
+            assert nodes[0].gyre("import", tmp_path / name, *flags).stdout.endswith(f": {len(before)} {outcome}\n")
         assert exported(nodes, f"redis:{database}") == before
     uses = """INCR n|PEXPIRETIME t|LPUSH l c|LRANGE l 0 -1|PEXPIRETIME l|ZRANGE z 0 -1 WITHSCORES|HINCRBY h f 1|HPEXPIRETIME h FIELDS 2 f g
         |XPENDING x g|XREADGROUP GROUP g c STREAMS x >|XADD x 3-* f v|TYPE e|SMEMBERS s|LRANGE long 0 -1|GET blob|DBSIZE"""
@@ -54,6 +55,18 @@ def test_every_type_survives_export_and_import(nodes, tmp_path):
     assert ask(nodes, 3, uses) == ask(nodes, 0, uses)
     nodes[0].gyre("import", tmp_path / "a.csv", "--bucket=redis:3", "--overwrite")
     assert exported(nodes, "redis:3") == before
+
+
+def test_another_encoding_needs_the_option(nodes, tmp_path):
+    file = tmp_path / "prices.csv"
+    file.write_text("key;value\r\ntea;2\r\ncafé;3 €\r\n", "windows-1252")
+    refusal = nodes[0].gyre("import", file, "--bucket=prices", code=74).stderr
+    assert "line 3: the text is not valid UTF-8" in refusal and "--encoding" in refusal
+    assert "unknown encoding" in nodes[0].gyre("import", file, "--bucket=prices", "--encoding=ansi", code=64).stderr
+    assert "applies only to" in nodes[0].gyre("import", tmp_path / "dump.rdb", "--encoding=latin1", code=64).stderr
+    assert not exported(nodes, "prices")
+    nodes[0].gyre("import", file, "--bucket=prices", "--encoding=Windows-1252")
+    assert [(row["key"], row["value"]) for row in exported(nodes, "prices")] == [("café", "3 €"), ("tea", "2")]
 
 
 def test_siblings_stay_siblings(nodes):
