@@ -121,6 +121,7 @@ let package = Package(
             linkerSettings: [":liblua5.1-cjson.a", ":liblua5.1-bitop.a", ":liblua5.1.a", "m"].map { .linkedLibrary($0) }
                 + [.unsafeFlags(["-Xlinker", "--wrap=luaS_newlstr", "-Xlinker", "--wrap=luaH_set"])]
         ),
+        .systemLibrary(name: "CExpat", providers: [.apt(["libexpat1-dev"])]),
         .systemLibrary(name: "CYAML", providers: [.apt(["libyaml-dev"])]),
         .systemLibrary(name: "CZlib", providers: [.apt(["zlib1g-dev"])]),
         // Archives and not the shared libraries, as libyaml below: a bare Debian runs the program as it is.
@@ -178,7 +179,7 @@ let package = Package(
         module(
             "GyreSecurity",
             ["GyreBase", "GyreSystem", "GyreMessages", crypto, cryptoExtras, certificates, asn1, nioCore]),
-        module("GyreS3", ["GyreBase", "GyreSystem", "GyreTLS", crypto, nioCore, nioHTTP1, nioPosix, nioSSL]),
+        module("GyreS3", ["CExpat", "GyreBase", "GyreSystem", "GyreTLS", crypto, nioCore, nioHTTP1, nioPosix, nioSSL]),
         module("GyreMetrics", [coreMetrics]),
         module("GyreTracing", ["GyreBase", lifecycle, tracing]),
         module(

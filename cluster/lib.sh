@@ -28,7 +28,7 @@ as_root() {
     if ((EUID == 0)); then "$@"; else sudo "$@"; fi
 }
 
-libraries=(libleveldb-dev libsnappy-dev libxxhash-dev libyaml-dev libjemalloc-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev zlib1g-dev)
+libraries=(libleveldb-dev libsnappy-dev libxxhash-dev libyaml-dev libjemalloc-dev liblua5.1-0-dev lua-cjson-dev lua-bitop-dev zlib1g-dev libexpat1-dev)
 
 # Installs the C libraries of Gyre that are missing.
 install_libraries() { install_packages "${libraries[@]}"; }

@@ -6,6 +6,9 @@ import NIOPosix
 import Synchronization
 
 /// Keep-alive connections to one host. Each calling thread uses one connection at a time.
+///
+/// AsyncHTTPClient is not used, because with its HTTP/2, SOCKS and compression modules it would add an eighth to the
+/// Swift code that every build compiles.
 final class ConnectionPool: Sendable {
     private struct Idle: Sendable {
         let channel: any Channel

@@ -75,8 +75,21 @@ import Testing
         }
     }
 
+    @Test func documentsBeyondTheLimitsAreRefused() {
+        func isParsed(_ text: String) -> Bool { XMLNode.parse(ByteBuffer(string: text)) != nil }
+        func nested(_ depth: Int) -> String {
+            String(repeating: "<a>", count: depth) + String(repeating: "</a>", count: depth)
+        }
+        func flat(_ elements: Int) -> String { "<a>" + String(repeating: "<b/>", count: elements - 1) + "</a>" }
+        #expect(isParsed(nested(16)) && !isParsed(nested(17)))
+        #expect(isParsed(flat(100_000)) && !isParsed(flat(100_001)))
+        #expect(!isParsed("<!DOCTYPE a><a/>"))
+        #expect(!isParsed("<!DOCTYPE a [<!ENTITY b 'c'>]><a>&b;</a>"))
+        #expect(!isParsed("<a>&b;</a>"))
+    }
+
     @Test func noPartOfADocumentIsTakenForTheWhole() {
-        let document = Array("<?xml?><a b='c'><!--d--><e>&amp;<![CDATA[f]]></e><g/></a>".utf8)
+        let document = Array("<?xml version='1.0'?><a b='c'><!--d--><e>&amp;<![CDATA[f]]></e><g/></a>".utf8)
         #expect(XMLNode.parse(ByteBuffer(bytes: document))?["e"] == "&f")
         for length in 0..<document.count { #expect(XMLNode.parse(ByteBuffer(bytes: document[..<length])) == nil) }
     }

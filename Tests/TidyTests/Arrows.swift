@@ -41,7 +41,7 @@ enum Arrows {
         "GyreTLS": words("GyreSystem NIOSSL NIOTLS NIOCore").union(platform),
         "GyreSecurity": words("GyreBase GyreSystem GyreMessages Crypto CryptoExtras X509 SwiftASN1 NIOCore").union(
             platform),
-        "GyreS3": words("GyreBase GyreSystem GyreTLS Crypto NIOCore NIOHTTP1 NIOPosix NIOSSL").union(platform),
+        "GyreS3": words("CExpat GyreBase GyreSystem GyreTLS Crypto NIOCore NIOHTTP1 NIOPosix NIOSSL").union(platform),
         "GyreMetrics": words("CoreMetrics").union(platform),
         "GyreTracing": words("GyreBase Tracing ServiceLifecycle").union(platform),
         "GyreReports": words(
