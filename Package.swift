@@ -122,6 +122,7 @@ let package = Package(
                 + [.unsafeFlags(["-Xlinker", "--wrap=luaS_newlstr", "-Xlinker", "--wrap=luaH_set"])]
         ),
         .systemLibrary(name: "CExpat", providers: [.apt(["libexpat1-dev"])]),
+        .systemLibrary(name: "CTime"),
         .systemLibrary(name: "CYAML", providers: [.apt(["libyaml-dev"])]),
         .systemLibrary(name: "CZlib", providers: [.apt(["zlib1g-dev"])]),
         // Archives and not the shared libraries, as libyaml below: a bare Debian runs the program as it is.
@@ -204,7 +205,7 @@ let package = Package(
             "GyreHTTP",
             [
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreServer", "GyreClient",
-                "GyreData", "GyreReports", "GyreInquiries", "COpenAPI",
+                "GyreData", "GyreReports", "GyreInquiries", "COpenAPI", "CTime",
                 "GyreMetrics", "GyreTracing", "GyreRing", "GyreTLS", "GyreSecurity", httpServer, httpTypes, httpParts,
                 coreMetrics, nioHTTP1,
                 nioCore, nioPosix, logging, lifecycle, tracing,

@@ -54,7 +54,7 @@ enum Arrows {
             .union(platform),
         "GyreHTTP": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics"
-                + " COpenAPI GyreData GyreInquiries GyreTracing GyreTLS GyreSecurity Tracing HummingbirdCore HTTPTypes NIOHTTPTypes NIOHTTP1 NIOCore NIOPosix CoreMetrics Logging ServiceLifecycle"
+                + " COpenAPI CTime GyreData GyreInquiries GyreTracing GyreTLS GyreSecurity Tracing HummingbirdCore HTTPTypes NIOHTTPTypes NIOHTTP1 NIOCore NIOPosix CoreMetrics Logging ServiceLifecycle"
         ).union(platform),
         "GyreSimulator": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreStorage GyreNode GyreWire"
