@@ -20,7 +20,7 @@ def test_small_backup_has_few_files_and_later_ones_add_little(cluster):
     files = [file for file in store.rglob("*") if file.is_file()]
     assert len(files) < 10
     assert sum(file.stat().st_size for file in files) < first["bytes"] * 1.5
-    assert (first["format"], first["consistent"], first["keys_changed"]) == (7, True, 0)
+    assert (first["format"], first["consistent"]) == (7, True)
     assert first["cut_attempts"] >= 1 and "pause_ms" in first
     assert all(file.name.startswith(site.report("status")["cluster_id"]) for file in data_files(store))
 

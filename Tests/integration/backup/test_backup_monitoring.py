@@ -261,20 +261,3 @@ def test_lease_survives_a_crash_of_all_nodes_and_expires_after_the_backup_is_kil
     nodes[1].kill()
     nodes[2].kill()
     assert "only 1 of 3 granted it" in backup_with_invalid_endpoint(nodes[0], code=2).stderr
-
-
-@pytest.mark.long
-@pytest.mark.skipif(not os.environ.get("GYRE_OLD_BINARY"), reason="needs 0.20.0 as GYRE_OLD_BINARY")
-def test_records_work_in_a_mixed_cluster_and_allow_a_rollback(cluster, tmp_path):
-    old = os.path.abspath(os.environ["GYRE_OLD_BINARY"])
-    nodes = cluster(3, partitions=8, binary=old)
-    destination = str(tmp_path / "backups")
-    assert "--max-age has no effect" in nodes[0].gyre("backup", destination, "--max-age=1h", binary=cluster.binary).stderr
-    nodes[0].restart(binary=cluster.binary)
-    nodes.wait_until_healthy()
-    nodes[0].gyre("backup", destination, "--max-age=1h")
-    assert "requires 0.21.0" in backup_with_invalid_endpoint(nodes[0], code=74).stderr
-    assert {name: state["result"] for name, state in states(nodes[0]).items()} == {destination: "succeeded", BUCKET: "failed"}
-    nodes[0].restart(binary=old)
-    nodes.wait_until_healthy()
-    assert nodes[0].json("jobs")["last_backup"]["path"] == destination

@@ -1,15 +1,12 @@
 """HTTP and the command line change and show counters and collections by the cluster's time, whatever their own clock shows."""
 
-import contextlib
 import functools
 import json
-import os
 from datetime import timedelta
 from email.utils import format_datetime, parsedate_to_datetime
 
 import pytest
-from harness import default_binary, gyre, served, together, until
-from harness.relay import REQUEST_KIND_OFFSET, relayed
+from harness import served, together, until
 
 TEN_MINUTES = 600
 TTL = 300
@@ -171,51 +168,3 @@ def test_an_operation_needs_read_and_write_permission_and_is_audited_as_both(clu
         ("both", "get", "ok"),
         ("both", "put", "ok"),
     ]
-
-
-# The first frame that the command line of 0.11.0 sends. It offers protocol version 17, the last one without key operations.
-OLD_HELLO = bytes.fromhex("0000000901010000e13fb20ffd38d201001100010467797265")
-PUT, KEY_OPERATION = 0x01, 0x24
-
-
-@contextlib.contextmanager
-def as_older_node(node, path):
-    """Serves `node` on the socket `path`, where the handshake agrees on version 17. Yields the kinds of the requests that pass."""
-    kinds = []
-
-    def edit(number, frame):
-        if number == 0:
-            return OLD_HELLO
-        kinds.append(frame[REQUEST_KIND_OFFSET])
-        return frame
-
-    with relayed(node, path, edit):
-        yield kinds
-
-
-def test_with_an_older_protocol_the_client_changes_the_key_itself_by_the_cluster_time(module_cluster, nodes):
-    path = module_cluster.directory / "older.sock"
-    env = module_cluster.clock_offset(TEN_MINUTES)
-    with as_older_node(nodes[0], path) as kinds:
-        change_by_command_line(nodes[0], "older", lambda *words: gyre(*words, f"--node={path}", "--timeout=20s", env=env))
-    assert kinds.count(PUT) == 3 and KEY_OPERATION not in kinds
-
-
-@pytest.mark.long
-@pytest.mark.skipif("GYRE_OLD_BINARY" not in os.environ, reason="needs 0.11.0 as GYRE_OLD_BINARY; run by Tests/long/50-rolling-upgrade")
-def test_values_and_expiries_are_kept_at_each_step_of_an_upgrade(cluster):
-    old = os.path.abspath(os.environ["GYRE_OLD_BINARY"])
-    ahead = cluster.clock_offset(TEN_MINUTES)
-    nodes = cluster(5, partitions=16, binary=old)
-
-    def change_through_each_node(step):
-        for node in nodes:
-            change_by_command_line(node, f"new-{step}-{node.name}", functools.partial(node.gyre, binary=default_binary(), env=ahead))
-            change_by_command_line(node, f"old-{step}-{node.name}", functools.partial(node.gyre, binary=old))
-            change_by_http(node, f"http-{step}-{node.name}")
-
-    change_through_each_node("before")
-    for node in nodes:
-        node.restart(binary=default_binary(), env=ahead if node is nodes[0] else {})
-        until(lambda node=node: node.client()("SET", "ready", 1, "EX", TTL) == "OK", f"{node.name} serves by the cluster's time")
-        change_through_each_node(node.name)

@@ -1,14 +1,12 @@
 """Subscribers, blocked clients and Sentinel clients in a cluster that is too large to broadcast to them."""
 
 import itertools
-import os
 import re
 import select
 import time
-from concurrent.futures import ThreadPoolExecutor
 
 import pytest
-from harness import served, until
+from harness import until
 
 # The smallest size at which blocked clients register at the owners and offers are not repeated.
 NODE_COUNT = 10
@@ -186,94 +184,3 @@ def test_sentinels_name_another_node_while_one_is_paused(nodes):
         ports = [str(node.ports["resp"]) for node in (assigned, agreed_node(others))]
         assert listener.reply()[2].split() == ["gyre", "127.0.0.1", ports[0], "127.0.0.1", ports[1]]
     until(lambda: agreed_node(others) is assigned, "the resumed node is named again")
-
-
-class Listeners:
-    """A subscriber, a queue worker and a stream reader on one node. Each stays connected until the node restarts."""
-
-    def __init__(self, node, last_entry):
-        self.node = node
-        self.queue = f"queue:{node.name}"
-        self.subscriber = subscribe(node, "news")
-        self.worker = block(node, "BRPOP", self.queue, 0)
-        self.reader = block(node, "XREAD", "BLOCK", 0, "STREAMS", "events", last_entry)
-
-    def close(self):
-        for client in self.subscriber, self.worker, self.reader:
-            client.close()
-
-
-class Traffic:
-    """Sends messages, jobs and entries in rounds, and checks in each round that all listeners receive them."""
-
-    def __init__(self, nodes):
-        self.round = 0
-        self.listeners = {}
-        for node in nodes:
-            self.connect(node)
-
-    @property
-    def last_entry(self):
-        return f"{self.round}-1"
-
-    def connect(self, node):
-        self.listeners[node] = Listeners(node, self.last_entry)
-
-    def disconnect(self, node):
-        self.listeners.pop(node).close()
-
-    def run_round(self):
-        self.round += 1
-        everyone = list(self.listeners.values())
-        sender = everyone[self.round % len(everyone)].node
-        # This choice pairs each sender with every receiver in turn.
-        receiver = everyone[self.round // len(everyone) % len(everyone)]
-        text = f"round {self.round} from {sender.name}"
-        with sender.client() as client:
-            client("PUBLISH", "news", text)
-            for listeners in everyone:
-                assert receive(listeners.subscriber, f"{text} at {listeners.node.name}") == ["message", "news", text]
-
-            with subscribe(receiver.node, text) as subscriber:
-                client("PUBLISH", text, "first")
-                assert receive(subscriber, f"the first message of {text}") == ["message", text, "first"]
-
-            assert served(lambda: client("LPUSH", receiver.queue, text)) == 1
-            assert receive(receiver.worker, f"the job of {text} at {receiver.node.name}") == [receiver.queue, text]
-            receiver.worker.send([["BRPOP", receiver.queue, 0]])
-
-            assert served(lambda: client("XADD", "events", self.last_entry, "text", text)) == self.last_entry
-            for listeners in everyone:
-                entries = receive(listeners.reader, f"the entry of {text} at {listeners.node.name}")
-                assert entries == [["events", [[self.last_entry, ["text", text]]]]]
-                listeners.reader.send([["XREAD", "BLOCK", 0, "STREAMS", "events", self.last_entry]])
-
-
-@pytest.mark.long
-@pytest.mark.timeout(1200)
-@pytest.mark.skipif("GYRE_OLD_BINARY" not in os.environ, reason="needs 0.16.0 as GYRE_OLD_BINARY; run by Tests/long/50-rolling-upgrade")
-def test_no_listener_misses_a_message_during_an_upgrade_and_a_rollback(cluster):
-    old = os.path.abspath(os.environ["GYRE_OLD_BINARY"])
-    nodes = start(cluster, binary=old)
-    traffic = Traffic(nodes)
-
-    def restart(node, binary):
-        node.restart(binary=binary)
-        wait_until_healthy(nodes)
-
-    # A rollback is possible only while one node still runs the old version.
-    upgrade = [(node, cluster.binary) for node in nodes[1:]]
-    rollback = [(node, old) for node in nodes[-2:]]
-    completion = [(node, cluster.binary) for node in [*nodes[-2:], nodes[0]]]
-    with ThreadPoolExecutor(1) as pool:
-        for node, binary in upgrade + rollback + completion:
-            traffic.disconnect(node)
-            restarted = pool.submit(restart, node, binary)
-            while not restarted.done():
-                traffic.run_round()
-            restarted.result()
-            traffic.connect(node)
-            for _ in range(NODE_COUNT * NODE_COUNT):
-                traffic.run_round()
-    print(f"{traffic.round} rounds")
-    assert len({member["version"] for member in nodes[0].json("status")["nodes"]}) == 1

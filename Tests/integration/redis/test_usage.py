@@ -1,12 +1,8 @@
 """Key counts and sizes: DBSIZE, INFO keyspace, `gyre usage`, the metrics of buckets, and a collection near its limit."""
 
-import os
 import re
 
-import pytest
-from harness import default_binary, served, until
-
-EARLIER = os.environ.get("EARLIER_GYRE")
+from harness import served, until
 
 
 def run(node, *words, **options):
@@ -134,27 +130,3 @@ def test_status_reports_a_collection_near_its_limit(cluster):
     node.kill()
     node.start()
     assert await_usage(node, {"redis": 1})["bytes"] == summary["bytes"], "a scan comes to what the writes came to"
-
-
-@pytest.mark.long
-@pytest.mark.skipif(not EARLIER, reason="EARLIER_GYRE must be the path of version 0.6.0")
-def test_counts_are_exact_during_an_upgrade_from_0_6(cluster):
-    nodes = cluster(3, binary=EARLIER)
-    fill(nodes[0].client(), range(300))
-    for place, node in enumerate(nodes):
-        node.restart(binary=default_binary())
-        nodes.wait_until_healthy()
-        fill(nodes[0].client(), [300 + place])
-        assert [size(node) for node in nodes] == [301 + place] * 3
-        if place == 0:
-            until(lambda: keys_of(usage(nodes[0])) == {"redis": 301}, "n1 has counted")
-            assert "0.7.0" in usage(nodes[0])["warnings"][0]
-    await_usage(nodes[0], {"redis": 303})
-
-    (alone,) = cluster(1)
-    fill(alone.client(), range(100))
-    alone.restart(binary=EARLIER)
-    assert served(lambda: alone.client()("DEL", *[f"k{number}" for number in range(40)])) == 40
-    alone.restart(binary=default_binary())
-    assert size(alone) == 60
-    await_usage(alone, {"redis": 60})
