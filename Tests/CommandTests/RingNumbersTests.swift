@@ -15,8 +15,9 @@ struct RingNumbersTests {
     private func makeOlder(_ node: ServedNode) throws {
         let file = node.directory + "/identity.json"
         let text = try String(contentsOfFile: file, encoding: .utf8)
-        try text.replacing(#/,"replicas":\d+,"partitions":\d+/#, with: "")
-            .write(toFile: file, atomically: true, encoding: .utf8)
+        let older = text.replacing(#/,"(replicas|partitions)":\d+/#, with: "")
+        try #require(older != text)
+        try older.write(toFile: file, atomically: true, encoding: .utf8)
     }
 
     @Test("a member starts with no others, and an older directory takes none that its cluster has not")

@@ -8,7 +8,6 @@ import Testing
 struct ManifestTests {
     private static func sample() -> Manifest {
         var manifest = Manifest(partitionCount: 8)
-        manifest.requiredFormat = FormatVersion(rawValue: 14)
         manifest.files = [1: Manifest.File(name: "a.records", bytes: 300), 3: Manifest.File(name: "b.keys", bytes: 90)]
         manifest.tags["b.keys"] = FileTag(rawValue: 0x1112_1314_1516_1718)
         manifest.nextFile = 4
@@ -21,6 +20,20 @@ struct ManifestTests {
     @Test func hasItsGoldenBytes() throws {
         let encoded = Self.sample().encoded
         let golden = """
+            4759524d01001d0000000800000004\
+            020109612e7265636f726473ac020000000000000000\
+            0306622e6b6579735a1112131415161718\
+            03056361727473057265646973\
+            00030e4c0102030405060708000000000000\
+            56f3864b6570b4a5
+            """
+        #expect(encoded.readableBytesView.map { hexadecimal(UInt64($0)).suffix(2) }.joined() == golden)
+        #expect(try Manifest(decoding: encoded) == Self.sample())
+    }
+
+    /// Earlier releases stored the oldest format that could read the records, here 14.
+    @Test func isReadWithAnEarlierRecordFormat() throws {
+        let stored = """
             4759524d01000e0000000800000004\
             020109612e7265636f726473ac020000000000000000\
             0306622e6b6579735a1112131415161718\
@@ -28,8 +41,7 @@ struct ManifestTests {
             00030e4c0102030405060708000000000000\
             7c8a2f5f7364c12b
             """
-        #expect(encoded.readableBytesView.map { hexadecimal(UInt64($0)).suffix(2) }.joined() == golden)
-        #expect(try Manifest(decoding: encoded) == Self.sample())
+        #expect(try Manifest(decoding: ByteBuffer(plainHexEncodedBytes: stored)) == Self.sample())
     }
 
     @Test func anyDamageIsRefused() {

@@ -183,7 +183,6 @@ struct TrimmedJournalTests {
             1124000000000000000302000000000000000212010100000000000000020101010162000161
             """
         #expect(Self.hex(record) == golden)
-        #expect(Siblings.requiredFormat(of: record) == .largeValues)
         var writer = ByteWriter()
         let trim = JournalTrim(window: JournalWindow(start: .start, liveBytes: 300), pieceBytes: 64)
         VersionMetadata.none.trimming(trim).encode(into: &writer)

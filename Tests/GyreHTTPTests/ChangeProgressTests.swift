@@ -63,10 +63,9 @@ import Testing
         #expect(ChangeEstimate(status, gained: [NodeID(rawValue: 4): 100], leaving: []).seconds == 101)
     }
 
-    @Test(arguments: [(1, 6), (0, 21)] as [(UInt64, Double)])
-    func onlyOlderNodesShareTheirRate(isPerNode: UInt64, seconds: Double) {
-        let status = self.status(counters: ["pace_keys_shared": 2_000, "pace_per_node": isPerNode], keys: 1_024_000)
+    @Test func eachNodeHasARateOfItsOwn() {
+        let status = self.status(counters: ["pace_keys_shared": 2_000], keys: 1_024_000)
         let gained = [NodeID(rawValue: 1): 30, NodeID(rawValue: 4): 10]
-        #expect(ChangeEstimate(status, gained: gained, leaving: []).seconds == seconds)
+        #expect(ChangeEstimate(status, gained: gained, leaving: []).seconds == 6)
     }
 }

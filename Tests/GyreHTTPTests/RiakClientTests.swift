@@ -45,19 +45,6 @@ struct RiakClientTests {
         #expect(alphabet.isSuperset(of: "+/="))
     }
 
-    @Test("gives contexts that older nodes read as long as there is one")
-    func contextsForAll() async throws {
-        func readLess(_ options: inout ServerOptions) { options.format = .unversioned }
-        try await ListenerFixture.with(readLess) { listener in
-            for number in 0..<20 {
-                let path = "/buckets/b/keys/k\(number)"
-                let stored = try #require(try await listener.ask("PUT", path, body: "a".utf8)["x-riak-vclock"])
-                let read = try #require(try await listener.ask("GET", path)["x-riak-vclock"])
-                for context in [stored, read] { #expect(!context.contains { "+/=".contains($0) }, "\(context)") }
-            }
-        }
-    }
-
     @Test("resolves siblings by a context in each of these forms")
     func contextHeader() async throws {
         try await ListenerFixture.with { listener in

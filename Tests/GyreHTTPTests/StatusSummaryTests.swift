@@ -108,7 +108,7 @@ import Testing
                 var record = MemberRecord(
                     node: NodeID(rawValue: number), name: "n\(number)",
                     address: PeerAddress(host: "10.0.0.1", port: 7_400), state: .normal)
-                record.note(format: .newest, disk: .first)
+                record.note(format: .current, disk: .current)
                 if number == 2 { record.liveness = liveness }
                 return MemberView(record: record, ownedSlots: 64)
             }
@@ -129,33 +129,45 @@ import Testing
         #expect(text(tombstones: 0, .dead) == nil)
     }
 
-    /// What each member runs and reads, and what a program must read to open its disk.
+    private static let late = "n2 still runs 0.26.0 (format 29), so new features are not enabled yet"
+    private static let hold = "Format 29 is held by n1 until you run 'gyre settings set hold-format=off'"
+    private static let rollback = "You can roll back to 0.26.0 (format 29)"
+
+    /// What each member runs and reads, what a program must read to open its disk, and whether n1 holds the format.
     @Test(
         arguments: [
-            ([("0.3.0", 9, 1), ("0.3.0", 9, 1)], nil),
-            ([("0.3.0", 9, 7), ("0.3.0", 9, 7)], nil),
+            ([("0.26.0", 29, 28), ("0.26.0", 29, 28)], false, nil),
+            ([("0.27.0", 30, 30), ("0.27.0", 30, 30)], false, nil),
             (
-                [("0.3.0", 9, 1), ("0.1.0", 2, 1)],
-                "n2 still runs 0.1.0 (format 2), so new features are not enabled yet. You can roll back to 0.1.0"
+                [("0.27.0", 30, 29), ("0.26.0", 29, 28)], false,
+                "\(Self.late). \(Self.rollback), but only until the last node is upgraded"
+            ),
+            ([("0.27.0", 30, 29), ("0.26.0", 29, 29)], true, "\(Self.late). \(Self.hold). \(Self.rollback)"),
+            ([("0.27.0", 30, 29), ("0.27.0", 30, 29)], true, "\(Self.hold). \(Self.rollback)"),
+            ([("0.26.0", 29, 29), ("0.26.0", 29, 29)], true, Self.hold),
+            (
+                [("0.27.0", 30, 30), ("0.27.0", 30, 30)], true,
+                "Format 30 is held by n1 until you run 'gyre settings set hold-format=off'. "
+                    + "A rollback to an older version is not possible"
             ),
             (
-                [("0.1.0", 7, 5), ("0.1.0", 8, 7), ("0.3.0", 9, 7)],
-                "n1 still runs 0.1.0 (format 7), n2 still runs 0.1.0 (format 8), so new features are not enabled yet. "
-                    + "You can roll back to 0.1.0 (format 7)"
+                [("0.27.10", 30, 30), ("0.27.9", 30, 30)], false,
+                "n2 still runs 0.27.9 (format 30). You can roll back to 0.27.0 (format 30)"
             ),
-            ([("0.10.0", 9, 1), ("0.9.0", 9, 1)], "n2 still runs 0.9.0 (format 9). You can roll back to 0.1.0"),
             (
-                [("9.1.0", 900, 900), ("9.0.0", 900, 900)],
+                [("9.1.0", 900, 900), ("9.0.0", 900, 900)], false,
                 "n2 still runs 9.0.0 (format 900). A rollback to an older version is not possible"
             ),
-            ([], nil),
-        ] as [([(String, UInt16, UInt16)], String?)])
-    func versionsAndTheWayBackAreShownDuringAnUpgrade(programs: [(String, UInt16, UInt16)], text: String?) {
+            ([], false, nil),
+        ] as [([(String, UInt16, UInt16)], Bool, String?)])
+    func versionsAndTheWayBackAreShownDuringAnUpgrade(programs: [(String, UInt16, UInt16)], isHeld: Bool, text: String?)
+    {
         var members = programs.enumerated().map { index, program in
             var record = MemberRecord(
                 node: NodeID(rawValue: UInt64(index + 1)), name: "n\(index + 1)",
                 address: PeerAddress(host: "10.0.0.1", port: 7_400), state: .normal, softwareVersion: program.0)
             record.note(format: FormatVersion(rawValue: program.1), disk: FormatVersion(rawValue: program.2))
+            record.holdsFormat = isHeld && index == 0
             return MemberView(record: record, ownedSlots: 64)
         }
         members.append(

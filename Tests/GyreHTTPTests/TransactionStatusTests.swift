@@ -6,18 +6,13 @@ import GyreReports
 import Testing
 
 @Suite struct TransactionStatusTests {
-    /// Three nodes that all report `counters`; the other arguments are about n3.
-    private func summary(
-        _ counters: [String: UInt64], format: FormatVersion = .transactions, isDown: Bool = false,
-        others: FormatVersion = .transactions
-    )
-        -> StatusSummary
-    {
+    /// Three nodes that all report `counters`; `isDown` is about n3.
+    private func summary(_ counters: [String: UInt64], isDown: Bool = false) -> StatusSummary {
         let members = (UInt64(1)...3).map { number -> MemberView in
             var record = MemberRecord(
                 node: NodeID(rawValue: number), name: "n\(number)", address: PeerAddress(host: "10.0.0.1", port: 7_400),
                 state: .normal)
-            record.note(format: number == 3 ? format : others, disk: .first)
+            record.note(format: .current, disk: .current)
             if number == 3, isDown { record.liveness = .dead }
             return MemberView(record: record, ownedSlots: 64)
         }
@@ -47,29 +42,5 @@ import Testing
         let text = "security: scripts on n1, n2, n3 run without a seccomp filter (disable them with --scripts off)"
         #expect(self.summary(["scripts_without_seccomp": 1]).openness == text)
         #expect(self.summary(["scripts_without_seccomp": 0]).openness == nil)
-    }
-
-    @Test func theWayBackStaysWhenTheLastNodeComesToRules() {
-        let text = self.summary([:], format: .merging, others: .rules).versions
-        #expect(text?.contains("You can roll back") == true && text?.contains("only until") == false)
-    }
-
-    @Test(
-        "status warns if upgrading the last node prevents a rollback",
-        arguments: FormatVersion.table.dropFirst().dropLast())
-    func warnsBeforeTheLastNode(old: FormatVersion.Row) throws {
-        let text = try #require(self.summary([:], format: old.format, others: .newest).versions)
-        let warns = text.hasSuffix(", but only until the last node is upgraded")
-        #expect(warns == (old.format < .ringCancellation), "\(text)")
-    }
-
-    @Test func aNoteNamesTheNodesThatAtomicTransactionsWaitFor() {
-        let words = "multi-key transactions are not atomic yet: "
-        let mixed = self.summary([StatusReport.transactionsOff: 1], format: .subscriptionCounts)
-        #expect(mixed.transactions == words + "upgrade n3")
-        #expect(mixed.problems.isEmpty)
-        #expect(mixed.versions?.hasSuffix(", but only until the last node is upgraded") == true)
-        #expect(self.summary([StatusReport.transactionsOff: 1], isDown: true).transactions == words + "start n3")
-        #expect(self.summary([StatusReport.transactionsOff: 0]).transactions == nil)
     }
 }

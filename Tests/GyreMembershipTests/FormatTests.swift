@@ -2,105 +2,100 @@ import GyreBase
 import GyreMembership
 import Testing
 
-/// New forms of records and messages wait for every member.
+/// The current format is adopted only when every member can read it.
 @Suite struct FormatTests {
-    /// A version that no program reads yet; forms of it stay on disks.
-    private static let future = FormatVersion(rawValue: 900)
-
-    @Test func memberThatSaysNothingReadsWhatTheFirstProgramRead() {
+    @Test func recordWithoutLabelsHasTheFormatsOfTheFirstRelease() {
         var record = makeRecord(1)
-        #expect(record.format == .unversioned && record.diskFormat == .first)
+        #expect(record.format.rawValue == 2 && record.diskFormat.rawValue == 1)
         record.labels = [MemberLabel(name: "format", value: "x"), MemberLabel(name: "leased", value: "10")]
-        #expect(record.format == .unversioned)
-        record.note(format: Self.future, disk: Self.future)
-        #expect(record.format == Self.future && record.diskFormat == Self.future && record.leased == 16)
-        record.note(format: .newest, disk: .first)
-        #expect(record.labels.map(\.name) == ["format", "leased"])
+        #expect(record.format.rawValue == 2)
+        record.note(format: .current, disk: .previous)
+        #expect(record.format == .current && record.diskFormat == .previous && record.leased == 16)
     }
 
-    /// Members known from the disk of a node that starts: how far they were, whether they are up or not.
+    @Test(arguments: [(18, false), (19, true), (29, true)] as [(UInt16, Bool)])
+    func recordOfAnEarlierReleaseShowsItsClusterIDByItsDiskFormat(disk: UInt16, hasClusterID: Bool) {
+        var record = makeRecord(1)
+        record.note(format: .previous, disk: FormatVersion(rawValue: disk))
+        #expect(record.hasClusterID == hasClusterID)
+    }
+
+    @Test func labelShowsThatANodeHasNoClusterID() {
+        var record = makeRecord(1)
+        record.note(format: .current, disk: .previous)
+        record.hasClusterID = false
+        #expect(!record.hasClusterID && record.labels.map(\.name) == ["disk", "format", "no-cluster-id"])
+        record.hasClusterID = true
+        #expect(record.hasClusterID && record.labels.map(\.name) == ["disk", "format"])
+    }
+
     @Test(
         arguments: [
-            // Messages wait for whoever reads less, also where it is down; a member that was removed holds nobody up.
-            (3, 3, 1, .alive, .normal, true, false),
-            (3, 2, 1, .alive, .normal, false, false),
-            (3, 2, 1, .dead, .normal, false, false),
-            (3, 2, 1, .dead, .removed, true, false),
-            // What stays on disks waits until nobody can go back, and does not begin while a member is down.
-            (900, 900, 1, .alive, .normal, false, true),
-            (900, 900, 1, .dead, .normal, false, false),
-            (900, 900, 900, .alive, .normal, true, true),
-            (900, 899, 1, .alive, .normal, false, false),
-        ] as [(UInt16, UInt16, UInt16, Liveness, MemberState, Bool, Bool)])
-    func formWaitsForEverybody(
-        format: UInt16, reads: UInt16, disk: UInt16, liveness: Liveness, state: MemberState, mayWrite: Bool,
-        keeps: Bool
+            (.current, .alive, .normal, false, true),
+            (.current, .alive, .normal, true, false),
+            (.current, .dead, .normal, false, false),
+            (.previous, .alive, .normal, false, false),
+            (.previous, .dead, .removed, true, true),
+        ] as [(FormatVersion, Liveness, MemberState, Bool, Bool)])
+    func adoptionWaitsForEveryMember(
+        reads: FormatVersion, liveness: Liveness, state: MemberState, holds: Bool, adopts: Bool
     ) {
         var other = makeRecord(2, host: "10.0.0.2", state: state)
         other.liveness = liveness
-        other.note(format: FormatVersion(rawValue: reads), disk: FormatVersion(rawValue: disk))
+        other.holdsFormat = holds
+        other.note(format: reads, disk: .previous)
         var me = makeRecord(1)
-        me.note(format: Self.future, disk: .first)
+        me.note(format: .current, disk: .previous)
         var membership = Membership(me: me, seeds: [], known: [other], options: MembershipOptions(), now: .start)
         var effects: [MembershipEffect] = []
-        let answer = membership.mayWrite(FormatVersion(rawValue: format), into: &effects)
-        #expect(answer == mayWrite)
-        #expect(effects.contains(.keepFormat(Self.future)) == keeps)
-        #expect(membership.me.diskFormat == (keeps ? Self.future : .first))
+        let hasAdopted = membership.tryToAdopt(into: &effects)
+        #expect(hasAdopted == adopts)
+        #expect(effects.contains(.keepFormat(isCurrent: true)) == adopts)
     }
 
-    /// Nodes are stopped, killed and started again with the old program or the new one, as far as their disks let them, on a network
-    /// that loses and cuts, while all of them ask again and again.
+    /// Nodes restart with either program, as far as their disks allow, on a network that loses messages.
     @Test(arguments: 1...12 as ClosedRange<UInt64>)
-    func nobodyWritesWhatSomebodyCannotRead(seed: UInt64) {
+    func allNodesAdoptTheFormatAfterUpgradesAndRollbacks(seed: UInt64) {
         var random = SeededRandom(seed: seed)
         var world = MessageShuffler(count: 4, seed: seed)
-        for index in 0..<4 { world.start(index, seeds: [0, 1]) }
+        for index in 0..<4 { world.start(index, seeds: [0, 1], program: .previous) }
         let hasBegun = world.run(until: .seconds(20)) { $0.allNormal }
         #expect(hasBegun != nil)
         world.lossPerMille = 100
         for _ in 0..<100 {
             world.run(for: .milliseconds(Int64(random.below(1_500))))
-            let index = Int(random.below(4))
+            let index = Int(random.below(3))
             switch random.below(8) {
             case 0, 1:
                 if random.chance(1, in: 2) { world.stop(index) } else { world.kill(index) }
-                // Most are upgraded, some go back.
-                let isNew = random.chance(3, in: 4) || world.nodes[index].disk > .unversioned
-                world.start(index, seeds: [0, 1], program: isNew ? Self.future : .unversioned)
+                world.start(index, seeds: [0, 1], program: random.chance(3, in: 4) ? .current : .previous)
             case 2: world.cut(index, (index + 1) % 4)
             case 3: world.cuts = []
             default:
-                if world.mayWrite(index, Self.future) {
-                    #expect(world.nodes.allSatisfy { $0.disk == Self.future }, "seed \(seed)")
-                }
+                let hasAdopted = world.tryToAdopt(index)
+                #expect(!hasAdopted, "the last node still runs the previous release")
             }
         }
         world.cuts = []
         world.lossPerMille = 0
         for index in 0..<4 {
             world.stop(index)
-            world.start(index, seeds: [0, 1], program: Self.future)
+            world.start(index, seeds: [0, 1], program: .current)
         }
-        // Once all are upgraded and nothing is wrong, nobody waits any more.
         let isOver = world.run(until: .seconds(60)) { $0.allNormal }
         #expect(isOver != nil)
-        // A node asks each time it has something to write; the first times somebody may still count as down.
         for _ in 0..<30 {
-            _ = world.mayWrite(0, Self.future)
+            _ = world.tryToAdopt(0)
             world.run(for: .seconds(1))
         }
-        for index in 0..<4 {
-            let mayWrite = world.mayWrite(index, Self.future)
-            #expect(mayWrite, "seed \(seed), node \(index)")
-        }
+        #expect(world.nodes.allSatisfy { $0.disk == .current })
     }
 }
 
 extension Membership {
-    /// Adopts a format for its first use, as a node does. Returns true once the format may be written.
-    mutating func mayWrite(_ format: FormatVersion, into effects: inout [MembershipEffect]) -> Bool {
-        if format.staysOnDisks, self.mayLeadAdoption(of: format) { self.adopt(format, into: &effects) }
-        return self.allMembersHaveAdopted(format)
+    /// Adopts the current format if that is allowed, as a node does. Returns whether the format is adopted.
+    mutating func tryToAdopt(into effects: inout [MembershipEffect]) -> Bool {
+        if self.mayLeadAdoption { self.adoptCurrentFormat(into: &effects) }
+        return self.me.hasAdoptedCurrent
     }
 }

@@ -27,7 +27,7 @@ struct MessageShuffler {
         var deaths: [(node: NodeID, at: Instant)] = []
         var ringChanges = 0
         /// What a program must read to open its disk.
-        var disk = FormatVersion.first
+        var disk = FormatVersion.previous
     }
 
     private var heap: [Entry] = []
@@ -58,9 +58,9 @@ struct MessageShuffler {
 
     static func address(_ index: Int) -> PeerAddress { PeerAddress(host: "10.0.0.\(index + 1)", port: 7_400) }
 
-    mutating func start(_ index: Int, seeds: [Int], forgetful: Bool = false, program: FormatVersion = .unversioned) {
+    mutating func start(_ index: Int, seeds: [Int], forgetful: Bool = false, program: FormatVersion? = nil) {
         var record = MemberRecord(node: self.nodes[index].id, name: "n\(index + 1)", address: Self.address(index))
-        if program > .unversioned { record.note(format: program, disk: self.nodes[index].disk) }
+        if let program { record.note(format: program, disk: self.nodes[index].disk) }
         self.nodes[index].life += 1
         self.nodes[index].normalAt = nil
         self.nodes[index].machine = Membership(
@@ -99,11 +99,11 @@ struct MessageShuffler {
         self.perform(effects, by: index)
     }
 
-    /// Asks a node whether it may write forms of `format`.
-    mutating func mayWrite(_ index: Int, _ format: FormatVersion) -> Bool {
+    /// Lets a node adopt the current format if it may. Returns whether it has adopted the format.
+    mutating func tryToAdopt(_ index: Int) -> Bool {
         var effects: [MembershipEffect] = []
         defer { self.perform(effects, by: index) }
-        return self.nodes[index].machine?.mayWrite(format, into: &effects) ?? false
+        return self.nodes[index].machine?.tryToAdopt(into: &effects) ?? false
     }
 
     mutating func cut(_ a: Int, _ b: Int) {
@@ -201,7 +201,7 @@ struct MessageShuffler {
             case .becameNormal: self.nodes[index].normalAt = self.now
             case .ringChanged: self.nodes[index].ringChanges += 1
             case .persist: self.nodes[index].persisted = self.nodes[index].machine?.members ?? []
-            case .keepFormat(let format): self.nodes[index].disk = format
+            case .keepFormat(let isCurrent): self.nodes[index].disk = isCurrent ? .current : .previous
             case .duplicateIdentity, .diskIsBehind: break
             }
         }
@@ -236,7 +236,7 @@ struct MessageShuffler {
         case .persist: word(3)
         case .duplicateIdentity: word(4)
         case .diskIsBehind: word(5)
-        case .keepFormat(let format): word(UInt64(format.rawValue))
+        case .keepFormat(let isCurrent): word(isCurrent ? 7 : 6)
         }
     }
 

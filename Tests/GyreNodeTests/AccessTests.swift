@@ -65,63 +65,22 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
         #expect(cluster.access(0, .user(try UserName("bob"))) == .access(AccessReport(mode: .off, users: [])))
     }
 
-    @Test func noDiskHasUsersThatAnOlderProgramWouldOpen() throws {
-        // Later programs raise their disks at once.
-        let cluster = try TestCluster(count: 3, format: .subscriptionCounts)
-        // Nothing that is asked or refused takes the way back away.
-        cluster.access(0, .users)
-        cluster.access(0, .setMode(.off))
-        try cluster.change(0, "ada", .enable)
-        cluster.access(0, .setMode(.on))
-        cluster.advance(.seconds(30))
-        #expect(cluster.nodes.allSatisfy { $0.diskFormat == .first && $0.diskFormatOfUsers == nil })
-        guard case .access = try cluster.change(0, "ada", grant("read:a"), isNew: true) else {
-            return #expect(Bool(false))
-        }
-        #expect(cluster.nodes.allSatisfy { $0.diskFormatOfUsers == .access })
-    }
-
-    @Test func aMemberThatKnowsNoUsersHoldsUpTheFirst() throws {
-        let cluster = try TestCluster(count: 3, old: 2)
-        #expect(isBadRequest(try cluster.change(0, "ada", .enable, isNew: true), "n3 runs an older version"))
-        #expect(isBadRequest(cluster.access(0, .setMode(.audit)), "upgrade all nodes"))
-        #expect(cluster.nodes.allSatisfy { $0.diskFormat == .first })
-        #expect(cluster.accessHashes == [AccessTable().hash])
-    }
-
-    @Test(arguments: [FormatVersion.merging, .rules])
-    func theFirstRuleWaitsUntilNoNodeWouldIgnoreIt(format: FormatVersion) throws {
-        let cluster = try TestCluster(count: 3, format: format)
+    @Test func rulesReachAllNodesAndDetectAConcurrentChange() throws {
+        let cluster = try TestCluster(count: 3)
         let rules = UserRules(commands: ["-del"])
         try cluster.change(0, "ada", grant("read:redis"), isNew: true)
-        cluster.advance(.seconds(30))
-        #expect(cluster.nodes.allSatisfy { $0.diskFormat == .merging })
-        let answer = try cluster.change(0, "ada", .setRules(rules, was: UserRules()))
-        #expect(isBadRequest(answer, "would ignore ACL rules") == (format < .rules))
-        for node in cluster.nodes {
-            #expect(node.diskFormat == format)
-            #expect(try node.node.accessTable.rights(of: UserName("ada"))?.rules.isEmpty == (format < .rules))
-        }
-        guard format == .rules else { return }
+        try cluster.change(0, "ada", .setRules(rules, was: UserRules()))
+        for node in cluster.nodes { #expect(try node.node.accessTable.rights(of: UserName("ada"))?.rules == rules) }
         #expect(
             isBadRequest(try cluster.change(1, "ada", .setRules(UserRules(), was: UserRules())), "changed concurrently")
         )
     }
 
-    @Test func aMemberThatIsDownHoldsUpTheFirstUserAndNoOther() throws {
+    @Test func aMemberThatIsDownDoesNotDelayTheFirstUser() throws {
         let cluster = try TestCluster(count: 3)
-        cluster.silent = [cluster.ids[2]]
-        for index in 0..<2 { cluster.deliver(index, .peerDown(cluster.ids[2])) }
-        cluster.advance(.seconds(30))
-        #expect(isBadRequest(try cluster.change(0, "ada", .enable, isNew: true), "n3 is down"))
-        cluster.silent = []
-        cluster.connect()
+        cluster.disconnect([2])
         cluster.advance(.seconds(30))
         guard case .access = try cluster.change(0, "ada", .enable, isNew: true) else { return #expect(Bool(false)) }
-        cluster.silent = [cluster.ids[2]]
-        for index in 0..<2 { cluster.deliver(index, .peerDown(cluster.ids[2])) }
-        cluster.advance(.seconds(30))
-        guard case .access = try cluster.change(0, "ada", .disable) else { return #expect(Bool(false)) }
     }
 
     @Test func nothingIsToldOrInForceBeforeTheOwnDiskHasIt() throws {

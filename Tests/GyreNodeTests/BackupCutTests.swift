@@ -45,9 +45,10 @@ struct BackupCutTests {
         let name = try cluster.name("k")
         cluster.ask(0, try cluster.put("before", "k", seen: .overwrite))
         let partition = UInt32(name.token.rawValue >> 60)
-        let owner = cluster.nodes[0].node.ring.owners(of: PartitionID(index: Int(partition))).first
-        let ownerIndex = try #require(cluster.ids.firstIndex { $0 == owner })
-        let tree = cluster.ask(ownerIndex, .admin(.compare(partition: partition, .leaves(mask: .max))))
+        let earlier = try #require(cluster.takeCut())
+        let earlierView = try #require(earlier.views.first { earlier.owners[Int(partition)].contains($0.node) })
+        let tree = cluster.ask(.compare(partition: partition, .leaves(mask: .max)), of: earlierView)
+        for view in earlier.views { cluster.ask(.close, of: view) }
         let report = try #require(cluster.takeCut())
         #expect(report.outcome == .taken && report.absent.isEmpty && report.views.map(\.node) == cluster.ids)
         #expect(Int(report.leastWrites) == quorum)
@@ -64,7 +65,7 @@ struct BackupCutTests {
                 continue
             }
             #expect(values(.found(record: records[0].record)) == ["before"])
-            #expect(tree == .compared(leaves))
+            #expect(tree == .compared(leaves, isDamaged: false))
         }
         for view in report.views { cluster.ask(.close, of: view) }
         #expect(cluster.viewCounts.allSatisfy { $0 == 0 })
@@ -238,13 +239,6 @@ struct BackupCutTests {
         #expect(cluster.takeCut()?.leastWrites == 1)
     }
 
-    @Test func anOlderMemberIsSentNothing() throws {
-        let cluster = try TestCluster(count: 3, format: .regionReplay)
-        #expect(cluster.takeCut() == nil)
-        #expect(cluster.latestAnswer(0) != nil)
-        #expect(!cluster.sent.contains { if case .cut = $0.message { true } else { false } })
-    }
-
     @Test func invalidQuestionsDoNotTrap() throws {
         let cluster = try TestCluster(count: 1, replicas: 1, reads: 1, writes: 1)
         let view = try #require(cluster.takeCut()?.views.first)
@@ -253,6 +247,5 @@ struct BackupCutTests {
         #expect(cluster.ask(.compare(partition: 0, reversed), of: view) == empty)
         #expect(cluster.ask(.hints(partition: 16, target: view.node, after: nil), of: view) == nil)
         #expect(cluster.ask(.compare(partition: 0, .merge([])), of: view) == nil)
-        #expect(cluster.ask(0, .admin(.compare(partition: 0, reversed))) == .compared(.notReady))
     }
 }

@@ -34,7 +34,6 @@ struct CatchUpTests {
         let cluster = try TestCluster(count: 3)
         let name = try cluster.name("set")
         try self.add(cluster)
-        // All agree on the format meanwhile.
         cluster.advance(.seconds(5))
         for _ in 0..<2 { try self.add(cluster) }
         cluster.sent = []
@@ -102,14 +101,5 @@ struct CatchUpTests {
         cluster.silent = []
         cluster.advance(.seconds(10))
         #expect(hints() == 0 && cluster.nodes[2].disk.siblings(name) == cluster.nodes[0].disk.siblings(name))
-    }
-
-    @Test mutating func noJournalIsBegunBesideAnOlderProgram() throws {
-        let cluster = try TestCluster(count: 3, old: 2)
-        for _ in 0..<3 {
-            try self.add(cluster)
-            cluster.advance(.seconds(5))
-        }
-        #expect(cluster.nodes[0].disk.siblings(try cluster.name("set"))?.hasJournal == false)
     }
 }

@@ -119,20 +119,6 @@ struct ClearTests {
         #expect(try cluster.list() == [])
     }
 
-    @Test("waits until all members know how")
-    func needsAllMembers() throws {
-        let cluster = try TestCluster(count: 3, old: 2)
-        for request in [
-            AdminRequest.moment(after: nil), .clear(ClearRequest(bucket: ByteBuffer(string: "b"), moment: Moment())),
-        ] {
-            guard case .failed(.badRequest(let reason)) = cluster.ask(0, .admin(request)) else {
-                Issue.record("\(request) was taken")
-                continue
-            }
-            #expect(reason.contains("upgrade"))
-        }
-    }
-
     @Test("goes through every part of the ring once, however pages come out")
     func walks() {
         var random = SeededRandom(seed: 5)

@@ -97,7 +97,7 @@ import Testing
     /// The seconds by which two reports are off, their delay, the resulting reading, and whether a probe is needed.
     @Test(
         arguments: [
-            (3, .unknown, 3_000, false), (-3, .unknown, -2, true), (-3, .unmeasurable, -3_000, false),
+            (3, .unknown, 3_000, false), (-3, .unknown, -2, true),
             (-3, .atMost(.milliseconds(10)), -2_990, false), (-3, .atMost(.seconds(1)), -2_000, true),
             (-3, .atMost(.seconds(4)), 0, true),
         ] as [(Int64, ClusterClock.Delay, Int64, Bool)])

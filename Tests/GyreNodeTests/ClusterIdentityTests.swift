@@ -45,7 +45,7 @@ private final class Subject {
     static func record(_ number: Int) -> MemberRecord {
         var record = MemberRecord(node: NodeID(rawValue: UInt64(number)), name: "n\(number)", address: address(number))
         record.state = .normal
-        record.note(format: .newest, disk: .first)
+        record.note(format: .current, disk: .previous)
         return record
     }
 
@@ -73,11 +73,10 @@ private final class Subject {
     }
 
     /// Node `peer` answers a dial of its address. Returns why the link stays closed.
-    func dial(_ peer: Int, id: ClusterID?, missingOwner: String? = nil, format: FormatVersion = .newest)
-        -> ClusterMismatch?
-    {
+    func dial(_ peer: Int, id: ClusterID?, missingOwner: String? = nil) -> ClusterMismatch? {
         let welcome = Welcome(
-            protocolVersion: format.rawValue, cluster: "test", node: Self.record(peer).node, clusterID: id,
+            protocolVersion: FormatVersion.current.rawValue, cluster: "test", node: Self.record(peer).node,
+            clusterID: id,
             missingOwner: missingOwner)
         self.deliver(.welcomed(address(peer), welcome))
         return self.node.mismatch(with: welcome)
@@ -199,7 +198,6 @@ struct ClusterIdentityTests {
         let own = try #require(shop)
         #expect(subject.dial(2, id: staging) == .different(own: own, peer: try #require(staging)))
         #expect(subject.dial(2, id: nil) == .peerHasNone(own: own))
-        #expect(subject.dial(2, id: nil, format: .keyOperations) == .peerIsOlder(own: own))
         #expect(subject.dial(2, id: shop) == nil)
     }
 
@@ -219,7 +217,7 @@ struct ClusterIdentityTests {
         subject.advance(milliseconds: 5_000)
         #expect(subject.clusterID == id)
         #expect(subject.ring == RingState())
-        #expect(subject.node.diskFormat == (id == nil ? .valueFiles : .clusterIdentity))
+        #expect(subject.node.diskFormat == .previous)
     }
 
     @Test func aNodeWithoutSeedsThatTookAWriteStaysApart() throws {

@@ -22,8 +22,8 @@ struct EmptyPartitionTests {
     private static let bucket = ByteBuffer(string: "default")
     private static let all = ClientRequest.list(ListRequest(bucket: Self.bucket))
 
-    private func cluster(nodes: Int = 6, old: Int? = nil) throws -> TestCluster {
-        try TestCluster(count: nodes, old: old) { $0.partitionCount = 256 }
+    private func cluster(nodes: Int = 6) throws -> TestCluster {
+        try TestCluster(count: nodes) { $0.partitionCount = 256 }
     }
 
     private func owners(of key: String, in cluster: TestCluster) throws -> [Int] {
@@ -148,15 +148,6 @@ struct EmptyPartitionTests {
             return answers == 1
         }
         #expect(cluster.ask(0, Self.all) == self.onlyPage(with: key))
-    }
-
-    @Test func anOlderNodeIsNotAskedForCounts() throws {
-        let cluster = try self.cluster(old: 5)
-        try self.write("k", in: cluster)
-        cluster.sent = []
-        #expect(cluster.ask(0, Self.all) == self.onlyPage(with: "k"))
-        let asked = cluster.sent.filter { $0.message.asksForKeyCounts }.map { $0.to }
-        #expect(asked == Array(cluster.ids[1...4]))
     }
 
     @Test func anEmptyPartitionStillNeedsROwners() throws {

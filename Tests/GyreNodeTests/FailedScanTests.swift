@@ -42,12 +42,6 @@ struct FailedScanTests {
         #expect(self.cluster.nodes[0].disk.refusals == 1)
     }
 
-    @Test func aBackupIsRefusedTheRange() {
-        self.damage(0)
-        let question = ExchangeQuestion.objects(first: self.name.token, last: self.name.token, after: nil)
-        #expect(self.cluster.ask(0, .admin(.compare(partition: 0, question))) == .failed(.corrupt))
-    }
-
     @Test func hintsAreDeliveredOnceTheyCanBeListed() throws {
         for node in 0..<2 { self.cluster.deliver(node, .peerDown(self.cluster.ids[2])) }
         self.cluster.ask(0, try self.cluster.put("v", "missed", seen: .overwrite))

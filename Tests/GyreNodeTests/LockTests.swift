@@ -81,16 +81,15 @@ import Testing
         }
     }
 
-    @Test(arguments: [(FormatVersion.streams, Int64(2_000)), (.newest, 1_500)])
-    func aHolderThatDiedKeepsNobodyWaiting(format: FormatVersion, lease: Int64) throws {
-        let cluster = try TestCluster(count: 3, format: format)
+    @Test func aHolderThatDiedKeepsNobodyWaiting() throws {
+        let cluster = try TestCluster(count: 3)
         cluster.advance(.seconds(2))
         cluster.ask(0, try cluster.put("v", "k", seen: .overwrite))
         #expect(values(try self.hold(cluster, 0, RequestID(client: 7, sequence: 1), "k")) == ["v"])
         cluster.silent = [cluster.ids[0]]
         for other in 1..<3 { cluster.deliver(other, .peerDown(cluster.ids[0])) }
         #expect(try self.hold(cluster, 1, RequestID(client: 7, sequence: 2), "k") == nil)
-        cluster.advance(.milliseconds(lease))
+        cluster.advance(.milliseconds(1_500))
         #expect(cluster.latestAnswer(1) == nil, "it may still write")
         cluster.advance(.milliseconds(400))
         #expect(values(cluster.latestAnswer(1)) == ["v"])

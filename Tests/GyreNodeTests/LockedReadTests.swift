@@ -25,14 +25,13 @@ import Testing
         if case .stored = answer {} else { Issue.record("\(String(describing: answer))") }
     }
 
-    @Test(arguments: [(FormatVersion.streams, 11), (.newest, 7)])
-    func aLockedWriteTakesSoManyMessages(format: FormatVersion, count: Int) throws {
-        let cluster = try TestCluster(count: 3, format: format)
+    @Test func aLockedWriteTakesSevenMessages() throws {
+        let cluster = try TestCluster(count: 3)
         cluster.advance(.seconds(2))
         for index in 0..<3 {
             cluster.sent = []
             try self.write(cluster, at: index, UInt64(index), .none)
-            #expect(cluster.sent.count == count)
+            #expect(cluster.sent.count == 7)
         }
     }
 

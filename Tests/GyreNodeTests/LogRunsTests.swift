@@ -19,7 +19,7 @@ import Testing
     }
 
     private func beginRun(_ id: UInt64, of log: inout ChangeLogState) throws {
-        let turn = log.beginTurn(isWanted: true, hasPutsInFlight: false, mayStoreRuns: true)
+        let turn = log.beginTurn(isWanted: true, hasPutsInFlight: false)
         try #require(turn == .newRun)
         log.beginRun(id)
         #expect(!log.isOn)
@@ -51,18 +51,6 @@ import Testing
         #expect(log.resumePosition(of: [self.place(run: 6, 501)]) == nil)
         #expect(log.resumePosition(of: [self.place(run: 8, 100)]) == nil)
         #expect(log.resumePosition(of: [self.place(run: 6, 400), self.place(run: 6, 501)]) == nil)
-    }
-
-    @Test func runWaitsForTheFormatAndKeepsTheTokensIssuedUntilThen() throws {
-        var log = self.log(end: 100)
-        let turn = log.beginTurn(isWanted: true, hasPutsInFlight: false, mayStoreRuns: false)
-        #expect(turn == nil)
-        let run = log.issue(200, inEpoch: 5)
-        #expect(run == 5)
-        try self.beginRun(6, of: &log)
-        _ = log.issue(900, inEpoch: 5)
-        #expect(log.resumePosition(of: [self.place(run: 5, 200)]) == 200)
-        #expect(log.resumePosition(of: [self.place(run: 5, 201)]) == nil)
     }
 
     @Test func goldenTokenWithoutARunStaysValidAcrossRestarts() throws {

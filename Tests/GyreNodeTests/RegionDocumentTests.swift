@@ -46,8 +46,6 @@ struct RegionDocumentTests {
         #expect(region == "eu")
         #expect(links.map { "\($0.region), \($0.fault)" } == ["us, n at h:1: no response"])
         #expect(links.first?.lagMilliseconds == cluster.now.wall.milliseconds - 8)
-        let reads = [17, 18].map { test.node.regionsRead(FormatVersion(rawValue: $0)) }
-        #expect(reads == [true, false])
         let parts: [[UInt8]] = [Self.head, [2, 3, 4], Array(life.fieldBytes.readableBytesView), Self.tail]
         #expect(test.disk.engine.recovered.regions == ByteBuffer(bytes: parts.joined()))
     }

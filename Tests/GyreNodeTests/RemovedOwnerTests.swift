@@ -27,13 +27,13 @@ struct RemovedOwnerTests {
     }
 
     /// Lowers N by one. One future owner lacks a write and has promised a higher ballot, and another is removed.
-    /// Before `FormatVersion.ringCancellation`, the change continues without that owner.
-    private func lowerReplicas(from count: Int, reads: QuorumSize, format: FormatVersion = .gaps) throws -> (
+    /// A change that is not cancelable, as earlier releases have stored it, continues without that owner.
+    private func lowerReplicas(from count: Int, reads: QuorumSize, isCancelable: Bool = false) throws -> (
         key: StrictKey, owner: Int
     ) {
         let majority = count / 2 + 1
         let cluster = try TestCluster(
-            count: count, replicas: count, reads: majority, writes: majority, format: format, given: .replicas)
+            count: count, replicas: count, reads: majority, writes: majority, given: .replicas)
         try cluster.set(0, .sloppy(false), .reads(reads), bucket: "redis")
         cluster.advance(.seconds(4))
         let key = try StrictKey(in: cluster)
@@ -51,7 +51,10 @@ struct RemovedOwnerTests {
         cluster.deliver(owner, .peer(cluster.ids[removed], .lock(.release(tag: 1, name: key.name))))
 
         cluster.loses = { if case .exchange = $0 { true } else { false } }
-        cluster.ask(owner, .admin(.ring(.replicas(count - 1))), timeout: .seconds(5))
+        var proposal = cluster.nodes[owner].node.ringState
+        proposal.keep(replicas: count)
+        proposal.propose(proposal.base, replicas: count - 1, isCancelable: isCancelable)
+        cluster.deliver(owner, .peer(cluster.ids[removed], .ring(.state(proposal, wantsRest: false))))
         try self.advance(cluster) { $0.node.ringState.nextReplicas == count - 1 }
         self.remove(removed, via: owner, in: cluster)
         try #require(key.record(at: owner) == nil)
@@ -76,7 +79,7 @@ struct RemovedOwnerTests {
 
     @Test(arguments: [3, 4])
     func isCanceledWhenAFutureOwnerIsRemoved(count: Int) throws {
-        let (key, owner) = try self.lowerReplicas(from: count, reads: .standard, format: .newest)
+        let (key, owner) = try self.lowerReplicas(from: count, reads: .standard, isCancelable: true)
         #expect(!key.get(at: owner).isNotFound)
         try self.advance(key.cluster) { $0.node.isRingSettled }
         #expect(key.cluster.nodes[owner].node.ringState.replicas ?? count == count)

@@ -9,10 +9,10 @@ import Testing
 @Suite("A change of N")
 struct ReplicaChangeTests {
     /// Nodes that were started without R and W.
-    private func cluster(_ count: Int, replicas: Int, old: Int? = nil) throws -> TestCluster {
+    private func cluster(_ count: Int, replicas: Int) throws -> TestCluster {
         let size = min(2, replicas)
         let cluster = try TestCluster(
-            count: count, replicas: replicas, reads: size, writes: size, old: old, format: .replicas, given: .replicas)
+            count: count, replicas: replicas, reads: size, writes: size, given: .replicas)
         cluster.advance(.seconds(4))
         return cluster
     }
@@ -105,14 +105,14 @@ struct ReplicaChangeTests {
                 == .failed(.badRequest("r, w, pr and pw must be between 1 and the number of replicas (n=2)")))
     }
 
-    @Test func isAnsweredOnceItIsOnTheDiskAndAllDisksHaveTheFormat() throws {
+    @Test func isAnsweredOnceItIsOnTheDisk() throws {
         let cluster = try self.cluster(3, replicas: 3)
         #expect(cluster.ask(0, .admin(.ring(.replicas(3)))) != nil)
-        #expect(cluster.nodes.allSatisfy { $0.diskFormat < .replicas && $0.node.ringState.replicas == nil })
+        #expect(cluster.nodes.allSatisfy { $0.node.ringState.replicas == nil })
         cluster.nodes[0].diskStuck = true
         cluster.ask(0, .admin(.ring(.replicas(2))), timeout: .seconds(5))
         cluster.advance(.seconds(3))
-        #expect(cluster.latestAnswer(0) == nil && cluster.nodes.allSatisfy { $0.diskFormat == .replicas })
+        #expect(cluster.latestAnswer(0) == nil)
         cluster.nodes[0].diskStuck = false
         cluster.advance(.milliseconds(20))
         let answered = if case .ring(let report) = cluster.latestAnswer(0) { report.state.nextReplicas } else { 0 }
@@ -127,14 +127,10 @@ struct ReplicaChangeTests {
                 ""
             }
         }
-        #expect(
-            refusal(2, try self.cluster(3, replicas: 3, old: 2)).hasPrefix(
-                "n3 runs version test, which cannot change the number of replicas"))
         let cluster = try self.cluster(3, replicas: 3)
         #expect(refusal(4, cluster).hasPrefix("4 replicas need 4 nodes, but only 3 have joined"))
         cluster.deliver(0, .peerDown(cluster.ids[1]))
         #expect(refusal(2, cluster).hasPrefix("n2 cannot be reached"))
-        #expect(cluster.nodes.allSatisfy { $0.diskFormat < .replicas })
         let changing = try self.cluster(3, replicas: 3)
         try self.propose(2, in: changing)
         #expect(refusal(1, changing).hasPrefix("a ring change is already in progress"))

@@ -41,14 +41,6 @@ import Testing
         }
     }
 
-    @Test func noBallotIsWrittenWhileAMemberCannotReadIt() throws {
-        let cluster = try TestCluster(count: 3, format: .clusterIdentity)
-        cluster.advance(.seconds(2))
-        let key = try StrictKey(in: cluster)
-        #expect(key.put("v", at: 0).isStored)
-        #expect(try #require(key.record(at: 1)).ballots.isEmpty)
-    }
-
     // MARK: - Messages
 
     @Test(arguments: 0..<3)

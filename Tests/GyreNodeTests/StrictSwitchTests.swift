@@ -125,18 +125,6 @@ import Testing
         }
     }
 
-    @Test func nothingIsStoredOrSentBeforeTheUpgradeHasFinished() throws {
-        let cluster = try TestCluster(count: 5, format: .clusterIdentity, isRedisStrict: true)
-        cluster.advance(.seconds(1))
-        #expect(try cluster.guarantees(of: "redis") == [.awaitsUpgrade])
-        if case .failed(.badRequest) = cluster.setStrictRedis(false) {
-        } else {
-            Issue.record("the command was accepted")
-        }
-        #expect(cluster.nodes.allSatisfy { $0.node.isRedisStrict && !$0.disk.kept.contains(.strictness) })
-        #expect(!cluster.sent.contains { if case .strictness = $0.message { true } else { false } })
-    }
-
     @Test(arguments: [false, true])
     func theGuaranteeWaitsForAnAbsentNodeAndItsHints(hasRoomForHints: Bool) throws {
         let cluster = try TestCluster(count: 5)

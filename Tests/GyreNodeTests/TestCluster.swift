@@ -69,9 +69,8 @@ final class TestNode {
     /// Storage requests the disk has not answered; nothing is answered while `diskStuck`.
     var pending: [StorageRequest] = []
     var diskStuck = false
-    /// What a program must read to open the directory, as the node has noted, and when it first kept users.
-    var diskFormat = FormatVersion.first
-    var diskFormatOfUsers: FormatVersion?
+    /// What a program must read to open the directory, as the node has noted.
+    var diskFormat = FormatVersion.previous
 
     init(node: consuming Node, seed: UInt64) {
         self.node = node
@@ -105,14 +104,14 @@ final class TestCluster {
     /// One that is `rebuilding` has lost the disk of an earlier life.
     init(
         count: Int, replicas: Int = 3, reads: Int = 2, writes: Int = 2, founder: Int? = nil, held: Int? = nil,
-        waits: Bool = false, requestLogMax: Int = 16_384, old: Int? = nil, format: FormatVersion = .newest,
+        waits: Bool = false, requestLogMax: Int = 16_384, old: Int? = nil,
         expiryDelay: TimeSpan = DeletionOptions().expiryDelay, given: Quorum.Given = .all, rebuilding: Int? = nil,
         isRedisStrict: Bool? = nil, inFlightMax: Int? = nil, configure: (inout NodeOptions) -> Void = { _ in }
     ) throws {
         let records = try (0..<count).map { index in
             var record = try Self.record(index)
             if founder != nil { record.state = .joining }
-            if index != old { record.note(format: format, disk: .first) }
+            record.note(format: index == old ? .previous : .current, disk: .previous)
             if index == held { record.labels.append(MemberLabel(name: MemberRecord.holdLabel, value: "yes")) }
             if index == rebuilding {
                 record.labels.append(MemberLabel(name: MemberRecord.replacesLabel, value: "\(NodeID(rawValue: 99))"))
@@ -131,7 +130,7 @@ final class TestCluster {
         configure(&options)
         // Where nodes know each other, their cluster has formed in an earlier life.
         var recovered = RecoveredState()
-        let clusterID = founder == nil && old == nil && format >= .clusterIdentity ? ClusterID(rawValue: 7) : nil
+        let clusterID = founder == nil ? ClusterID(rawValue: 7) : nil
         if founder == nil {
             let base = records.map { RingMember(node: $0.node, place: $0.node, weight: $0.weight, zone: $0.zone) }
             recovered.ring = RingState(version: 1, base: base, next: nil, clusterID: clusterID).document
@@ -176,7 +175,7 @@ final class TestCluster {
     private func shakeHands(_ a: Int, _ b: Int) -> Bool {
         for (dialler, listener) in [(a, b), (b, a)] where self.nodes[a].node.clusterID != self.nodes[b].node.clusterID {
             let welcome = Welcome(
-                protocolVersion: FormatVersion.newest.rawValue, cluster: "test", node: self.ids[listener],
+                protocolVersion: FormatVersion.current.rawValue, cluster: "test", node: self.ids[listener],
                 clusterID: self.nodes[listener].node.clusterID)
             self.deliver(dialler, .welcomed(self.records[listener].address, welcome))
         }
@@ -244,9 +243,6 @@ final class TestCluster {
             case .reply(let address, let response): self.nodes[index].answers.append((address, response))
             case .event(let event): self.nodes[index].events.append(event)
             case .store(let request):
-                if case .keep(_, document: .access, _) = request, self.nodes[index].diskFormatOfUsers == nil {
-                    self.nodes[index].diskFormatOfUsers = self.nodes[index].diskFormat
-                }
                 self.nodes[index].pending.append(request)
             case .send(let target, let message):
                 self.sent.append((self.ids[index], target, message))
@@ -254,7 +250,7 @@ final class TestCluster {
                     !self.silent.contains(self.ids[index]), self.isOpen(index, other), !self.loses(message)
                 else { continue }
                 self.deliver(other, .peer(self.ids[index], message))
-            case .keepFormat(let format): self.nodes[index].diskFormat = format
+            case .keepFormat(let isCurrent): self.nodes[index].diskFormat = isCurrent ? .current : .previous
             case .keepClusterID(_, let peers):
                 for other in self.nodes.indices
                 where self.isConnected && other != index && !peers.contains(self.ids[other]) {

@@ -13,7 +13,7 @@ struct BlockingOrderTests {
     /// The intervals make pushes arrive shortly before, at, and after the end of the turn for an earlier element.
     @Test(arguments: [false, true])
     func theTurnForOneElementDoesNotCountAgainstTheNext(isStrict: Bool) throws {
-        let cluster = try RedisCluster(nodes: 4, format: .newest, isStrict: isStrict)
+        let cluster = try RedisCluster(nodes: 4, isStrict: isStrict)
         let intervals: [Int64] = TestSize.choose(short: [66, 97, 190, 198], long: Array(60...220))
         for interval in intervals {
             let key = "turns\(interval)"

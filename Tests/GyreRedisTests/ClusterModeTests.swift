@@ -10,10 +10,8 @@ struct ClusterModeTests {
     private let cluster: RedisCluster
 
     /// Node 0 takes its slots first, and so is the listing node.
-    init() throws { try self.init(format: .newest) }
-
-    private init(format: FormatVersion) throws {
-        self.cluster = try RedisCluster(nodes: 4, format: format)
+    init() throws {
+        self.cluster = try RedisCluster(nodes: 4)
         for node in 0..<4 { self.cluster.beginSentinel(node, clusterSupport: node == 0 ? .on : .off) }
         try self.cluster.wait(.seconds(1))
         for node in 1..<4 { self.cluster.beginSentinel(node, clusterSupport: .on) }
@@ -283,17 +281,12 @@ struct ClusterModeTests {
         #expect(try self.ask(3, "HELLO").contains("$4 mode $10 standalone"))
     }
 
-    @Test(arguments: [FormatVersion.tracking, FormatVersion(rawValue: 24)])
-    func offersKeepTheirBytes(format: FormatVersion) throws {
-        let cluster = try RedisCluster(nodes: 2, format: format)
+    @Test func offersKeepTheirBytes() throws {
+        let cluster = try RedisCluster(nodes: 2)
         let channel = ByteBuffer(string: "\0offers")
         cluster.beginSentinel(0, clusterSupport: .on)
         try cluster.wait(.seconds(4))
         let sent = try #require(cluster.takePublished().last { $0.channel == channel }?.message)
-        guard format == .tracking else {
-            #expect(sent == ByteBuffer(bytes: [2, 1, 1, 0x68, 0x1B, 0x58]))
-            return
-        }
         #expect(sent.readableBytes == 22 && sent.readableBytesView.starts(with: [2, 17, 1, 0x68, 0x1B, 0x58]))
         #expect(sent.getInteger(at: sent.readerIndex + 14, as: UInt64.self) == cluster.id(of: 0).rawValue)
         let bytes: [UInt8] = [2, 17, 1, 0x68, 0x1B, 0x59, 0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 0, 0, 0]
@@ -313,17 +306,5 @@ struct ClusterModeTests {
         #expect(sent.readableBytes == 30 && sent.readableBytesView.starts(with: [2, 81, 1, 0x68, 0x1B, 0x58]))
         let digest = (0..<512).reduce(0) { digest, _ in StableHash.xxh3(cluster.id(of: 0).rawValue, seed: digest) }
         #expect(sent.getInteger(at: sent.readerIndex + 22, as: UInt64.self) == digest)
-    }
-
-    @Test func olderSentinelsAreOfferedOnlyTheListingNode() throws {
-        // A node can go back only from a format that has not changed its disk.
-        let older = try Self(format: .gaps)
-        try older.cluster.kill(3)
-        try older.cluster.start(3, format: FormatVersion(rawValue: 24))
-        older.cluster.beginSentinel(3)
-        try older.cluster.wait(.seconds(5))
-        let others = try older.ask(3, "SENTINEL SENTINELS shop")
-        #expect(others.hasPrefix("*1 ") && others.contains("$4 port $4 7000"))
-        #expect(try Set(older.owners(at: 1)) == [0, 1, 2])
     }
 }

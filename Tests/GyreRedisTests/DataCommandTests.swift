@@ -36,18 +36,12 @@ struct DataCommandTests {
             """, in: cluster)
     }
 
-    @Test func hyperLogLogsWaitForTheUpgrade() throws {
-        let cluster = try RedisCluster(nodes: 3, isUpgraded: false)
-        let came = try cluster.ask(cluster.connect(), ["PFADD k a", "EXISTS k"])
-        #expect(came.hasPrefix("-UNAVAILABLE") && came.hasSuffix(":0"))
-    }
-
-    @Test(arguments: [true, false]) func sortKeepsItsPlaceInAPipeline(isUpgraded: Bool) throws {
+    @Test(arguments: [true, false]) func sortKeepsItsPlaceInAPipeline(isAtomic: Bool) throws {
         try converse(
             """
             RPUSH l a b | SET wa 2 | SET wb 1 | SORT l BY w* GET w* | SET wb 3 -> :2 +OK +OK *2 $1 1 $1 2 +OK
             SET na x | SORT l BY w* GET n* STORE l | LINDEX l 0 -> +OK :2 $1 x
             RPUSH m 2 | SORT m | RPUSH m 1 | SORT m -> :1 *1 $1 2 :2 *2 $1 1 $1 2
-            """, in: RedisCluster(nodes: 3, isUpgraded: isUpgraded))
+            """, in: isAtomic ? RedisCluster(nodes: 3) : .loneSurvivor())
     }
 }

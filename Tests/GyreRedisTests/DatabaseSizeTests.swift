@@ -91,13 +91,6 @@ struct DatabaseSizeTests {
         #expect(!cluster.takeRequests().contains { if case .list = $0.request { true } else { false } })
     }
 
-    @Test("lists where nodes are older")
-    func older() throws {
-        let cluster = try RedisCluster(nodes: 3, isUpgraded: false)
-        try cluster.fill(0..<30)
-        #expect(try cluster.size() == ":30 listed")
-    }
-
     @Test("is right at every moment while a node leaves")
     func leaving() throws {
         let cluster = try RedisCluster(nodes: 4)

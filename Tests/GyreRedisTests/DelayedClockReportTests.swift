@@ -7,7 +7,7 @@ import Testing
     /// Reports are 5 s apart, so at least one of the pauses delays them by more than a second.
     @Test(arguments: [0, 1_700, 3_400] as [Int64])
     func aLockThatIsTakenAfterAPauseHasOneHolder(startMilliseconds: Int64) throws {
-        let cluster = try RedisCluster(nodes: 3, format: .newest, isStrict: true)
+        let cluster = try RedisCluster(nodes: 3, isStrict: true)
         try cluster.pass(.milliseconds(5_000 + startMilliseconds))
         cluster.pause(2, for: .milliseconds(2_800))
         try cluster.pass(.milliseconds(2_850))
@@ -21,11 +21,10 @@ import Testing
         #expect(cluster.takeClockWarnings().isEmpty)
     }
 
-    @Test(arguments: [FormatVersion.tracking, .newest])
-    func clocksThatStepBackAreFollowed(peerFormat: FormatVersion) throws {
-        let cluster = try RedisCluster(nodes: 3, format: peerFormat)
+    @Test func clocksThatStepBackAreFollowed() throws {
+        let cluster = try RedisCluster(nodes: 3)
         try cluster.kill(0)
-        try cluster.start(0, format: .newest)
+        try cluster.start(0)
         try cluster.pass(.seconds(6))
         #expect(try cluster.ask(cluster.connect(0), ["SET session v EX 100"]) == "+OK")
         for node in [1, 2] { cluster.moveClock(of: node, by: .seconds(-30)) }

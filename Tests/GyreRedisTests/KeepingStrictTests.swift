@@ -11,7 +11,7 @@ struct KeepingStrictTests {
     private static let limits = CollectionLimits(largeAboveBytes: 2_000, bytesMax: 80_000)
 
     private func cluster(nodes: Int = 3) throws -> RedisCluster {
-        try RedisCluster(nodes: nodes, format: .newest, spares: 1, isStrict: nodes > 3, limits: Self.limits)
+        try RedisCluster(nodes: nodes, spares: 1, isStrict: nodes > 3, limits: Self.limits)
     }
 
     private func fill(count: Int = 100) -> String {

@@ -11,8 +11,8 @@ import Testing
 struct LargeCollectionTests {
     private static let limits = CollectionLimits(largeAboveBytes: 2_000, bytesMax: 8_000)
 
-    private func cluster(nodes: Int = 5, format: FormatVersion = .newest, spares: Int = 0) throws -> RedisCluster {
-        try RedisCluster(nodes: nodes, format: format, spares: spares, isStrict: nodes > 3, limits: Self.limits)
+    private func cluster(nodes: Int = 5, spares: Int = 0) throws -> RedisCluster {
+        try RedisCluster(nodes: nodes, spares: spares, isStrict: nodes > 3, limits: Self.limits)
     }
 
     /// Gives the hash `h` 100 fields of about 30 bytes.
@@ -37,10 +37,10 @@ struct LargeCollectionTests {
         try cluster.wait(.seconds(3))
     }
 
-    /// The same commands run in a cluster of the format before, which rewrites its journals.
+    /// The same commands run in a cluster with the default limits, which rewrites the journals of these collections.
     @Test(arguments: TestSize.choose(short: UInt64(1)..<2, long: 0..<10))
     func randomCommandsGiveTheSameRepliesAsWithoutTrimming(seed: UInt64) throws {
-        let clusters = try [FormatVersion.newest, .directMessages].map { try self.cluster(format: $0) }
+        let clusters = try [self.cluster(), RedisCluster(nodes: 5, isStrict: true)]
         var random = SeededRandom(seed: seed)
         let members = (0..<130).map { "m\($0)" }
         // Each round makes the one before obsolete, so that trimming is under way when the random commands begin.
@@ -156,16 +156,15 @@ struct LargeCollectionTests {
         #expect(try !self.stored(in: cluster).isLargeJournal)
     }
 
-    @Test func aClusterThatIsNotUpgradedWritesNoLargeJournal() throws {
-        let cluster = try self.cluster(nodes: 3, format: .directMessages)
+    /// Early releases stored collections of any size without marking them as large.
+    @Test func aStoredJournalBecomesLargeWithoutARewrite() throws {
+        let cluster = try RedisCluster(nodes: 3)
         try self.fill(cluster)
-        try cluster.kill(0)
-        try cluster.start(0, format: .newest)
-        try cluster.wait(.seconds(10))
         try self.churn(cluster, count: 5)
         #expect(try !self.stored(in: cluster).isLargeJournal)
         let before = try self.stored(in: cluster).journal
-        try cluster.restart(format: .newest)
+        cluster.limitCollections(to: Self.limits)
+        try cluster.restart()
         try cluster.wait(.seconds(10))
         try self.churn(cluster)
         let version = try self.stored(in: cluster)

@@ -32,7 +32,7 @@ struct LargeStringTests {
     }
 
     @Test func aWriteSucceedsIfDecodingOutlastsItsLease() throws {
-        let cluster = try RedisCluster(nodes: 3, format: .newest, isStrict: true)
+        let cluster = try RedisCluster(nodes: 3, isStrict: true)
         try converse("SETRANGE k 1099999 z -> :1100000\nAPPEND k a -> :1100001", in: cluster)
         try #require(try self.isJournal(in: cluster))
         cluster.setBackgroundDelay(.seconds(2), of: 1)
@@ -43,7 +43,7 @@ struct LargeStringTests {
 
     @Test(arguments: [false, true])
     func smallCommandsSendLittle(isStrict: Bool) throws {
-        let cluster = try RedisCluster(nodes: 5, format: .newest, isStrict: isStrict)
+        let cluster = try RedisCluster(nodes: 5, isStrict: isStrict)
         try converse("SETBIT k 7999999 1 -> :0", in: cluster)
         for node in 0..<5 { try converse("STRLEN k -> :1000000", in: cluster, on: cluster.connect(node)) }
         for node in 0..<5 {
@@ -70,14 +70,24 @@ struct LargeStringTests {
         #expect(try self.isJournal(in: cluster))
     }
 
-    /// The same commands run in a cluster of the format before, where every string is stored whole.
+    /// Replaces the journal of a string with a plain value that has the same bytes and expiry.
+    private func storeWhole(_ key: String, in cluster: RedisCluster, sequence: UInt64) throws {
+        guard try self.isJournal(key, in: cluster), let value = try self.value(key, in: cluster) else { return }
+        let expiry = try cluster.ask(cluster.connect(), ["PEXPIRETIME \(key)"]).dropFirst()
+        let put = PutRequest(
+            id: RequestID(client: 7, sequence: sequence), name: try name(key), seen: .overwrite, value: value)
+        _ = try cluster.ask(.put(put))
+        if expiry != "-1" { try converse("PEXPIREAT \(key) \(expiry) -> :1", in: cluster) }
+    }
+
+    /// The same commands run in a second cluster, where every string is stored whole before each command.
     @Test(arguments: [SiblingRule.lastWriteWins, .showAll], [1, 2] as [UInt64])
     func randomCommandsGiveTheSameRepliesAsWithoutJournals(rule: SiblingRule, seed: UInt64) throws {
-        let clusters = try [FormatVersion.newest, .directMessages].map { try RedisCluster(nodes: 4, format: $0) }
+        let clusters = try [RedisCluster(nodes: 4), RedisCluster(nodes: 4)]
         for cluster in clusters { try self.setBucket(.siblings(rule), in: cluster) }
         var random = SeededRandom(seed: seed)
         var journalCount = 0
-        for _ in 0..<120 {
+        for step in 0..<120 as Range<UInt64> {
             let commands = (0...random.below(3)).map { _ in Self.drawCommand(&random) }
             let sent = random.chance(1, in: 3) ? ["MULTI"] + commands + ["EXEC"] : commands
             let node = Int(random.below(4))
@@ -85,6 +95,8 @@ struct LargeStringTests {
             #expect(replies[0].utf8.elementsEqual(replies[1].utf8), "\(sent.map { $0.prefix(40) })")
             #expect(try self.value(in: clusters[0], at: node) == self.value(in: clusters[1], at: node))
             if try self.isJournal(in: clusters[0]) { journalCount += 1 }
+            try self.storeWhole("k", in: clusters[1], sequence: 2 * step + 1)
+            try self.storeWhole("other", in: clusters[1], sequence: 2 * step + 2)
             #expect(try !self.isJournal(in: clusters[1]))
         }
         #expect(journalCount > 30)
@@ -212,7 +224,7 @@ struct LargeStringTests {
     }
 
     @Test func aNodeRefusesToTrimTheJournalOfAString() throws {
-        let cluster = try RedisCluster(nodes: 3, format: .newest, isStrict: true)
+        let cluster = try RedisCluster(nodes: 3, isStrict: true)
         try converse("SETRANGE k 99999 z\nwait 100", in: cluster)
         let mark = try #require(cluster.records(of: try name("k"))[0].versions[0].journal)
         let trim = JournalTrim(window: JournalWindow(start: mark, liveBytes: 1), pieceBytes: 1_024)
@@ -232,24 +244,6 @@ struct LargeStringTests {
             SETBIT k 268435456 1 -> \(refusal)
             RENAME k j | GETRANGE j -2 -1 | GETBIT j 100000000 -> +OK $2 ab :1
             """)
-    }
-
-    @Test func untilTheUpgradeEndsStringsAreWholeAndSmaller() throws {
-        let cluster = try RedisCluster(nodes: 3, format: .directMessages)
-        let refusal = "-TOOLARGE the data exceeds the limit of 8388608 bytes; split it across several keys"
-        let large = PutRequest(
-            id: RequestID(client: 7, sequence: 1), name: try name("large"), seen: .overwrite,
-            value: ByteBuffer(repeating: 0, count: (8 << 20) + 1))
-        for node in 0..<3 {
-            try converse(Self.fill + "\nSETBIT k 100000000 1 -> \(refusal)", in: cluster)
-            #expect(try cluster.ask(.put(large)) == .failed(.tooLarge(limit: 8 << 20)))
-            #expect(try !cluster.records(of: name("k")).contains(where: \.hasJournal))
-            try cluster.kill(node)
-            try cluster.start(node, format: .newest)
-            try cluster.wait(.seconds(10))
-        }
-        try converse(Self.fill, in: cluster)
-        #expect(try self.isJournal(in: cluster) && self.value(in: cluster) == Self.filled)
     }
 
     @Test func onlyValuesMayBeLongerThanAFrame() throws {

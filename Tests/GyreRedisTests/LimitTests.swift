@@ -178,10 +178,14 @@ struct LimitTests {
 
     // MARK: - Turns
 
-    @Test(arguments: [true, false]) func aLongTransactionLetsOthersRunAndKeepsItsLocks(isUpgraded: Bool) throws {
-        let cluster = try RedisCluster(nodes: 3, isUpgraded: isUpgraded)
+    @Test(arguments: [true, false]) func aLongTransactionLetsOthersRunAndKeepsItsLocks(isAtomic: Bool) throws {
+        let cluster = try isAtomic ? RedisCluster(nodes: 3) : .halved()
         let (long, other, rival) = (cluster.connect(), cluster.connect(), cluster.connect(1))
-        try cluster.ask(long, ["WATCH b", "MULTI"] + Array(repeating: "INCR a", count: 2_800))
+        let watched = try #require(
+            (0..<100).map { "b\($0)" }.first {
+                try isAtomic || Set(cluster.owners(of: name($0))).isSuperset(of: [2, 3])
+            })
+        try cluster.ask(long, ["WATCH \(watched)", "MULTI"] + Array(repeating: "INCR a", count: 2_800))
         cluster.splitWork()
         // For longer than a lease.
         try cluster.send(long, "EXEC")
@@ -189,6 +193,7 @@ struct LimitTests {
         #expect(!long.isAnswered)
         try converse("INCR a -> :2801", in: cluster, on: rival)
         #expect(try cluster.ask(long, []).hasSuffix(":2799 :2800"))
+        #expect(try cluster.statusCounter("transactions_not_atomic", of: 0) == (isAtomic ? 0 : 1))
     }
 
     @Test func aCommandWithVeryManyArgumentsKeepsItsPlace() throws {

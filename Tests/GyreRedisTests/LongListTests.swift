@@ -142,13 +142,6 @@ struct LongListTests {
         }
     }
 
-    @Test func olderNodesGetNoSegments() throws {
-        let cluster = try RedisCluster(nodes: 3, isUpgraded: false)
-        cluster.sealLists(from: 300, every: 100)
-        try converse(Self.fill, in: cluster)
-        #expect(try self.segmentKeys(cluster).isEmpty)
-    }
-
     @Test func whatEitherSideHasTakenStaysGone() throws {
         let cluster = try self.cluster()
         try converse(Self.fill + "\nwait 100", in: cluster)

@@ -147,8 +147,8 @@ struct SentinelTests {
         #expect(listeners[0].take() == "")
     }
 
-    @Test(arguments: [false, true]) func offersKeepTheirBytesAndNeverComeThroughOlderNodes(isUpgraded: Bool) throws {
-        let (cluster, channel) = (try RedisCluster(nodes: 2, isUpgraded: isUpgraded), ByteBuffer(string: "\0offers"))
+    @Test func offersKeepTheirBytes() throws {
+        let (cluster, channel) = (try RedisCluster(nodes: 2), ByteBuffer(string: "\0offers"))
         let bytes: [UInt8] = [2, 1, 1, 0x68, 0x1B, 0x58]
         cluster.beginSentinel(0)
         try cluster.wait(.seconds(4))
@@ -156,7 +156,7 @@ struct SentinelTests {
         for count in 0...bytes.count {
             cluster.receive(ByteBuffer(bytes: bytes.prefix(count)), on: channel, at: 0)
             let others = try cluster.ask(cluster.connect(), ["SENTINEL SENTINELS shop"])
-            #expect(others.contains("$2 ip $1 h $4 port $4 7000") == (isUpgraded && count == bytes.count))
+            #expect(others.contains("$2 ip $1 h $4 port $4 7000") == (count == bytes.count))
         }
     }
 

@@ -99,9 +99,16 @@ struct SiblingCommandTests {
     }
 
     @Test func soDoesABucketThatIsAboutToBecomeStrict() throws {
-        let upgrading = try RedisCluster(nodes: 3, isUpgraded: false)
-        let reply = try upgrading.ask(upgrading.connect(), ["GYRE.PUT redis k v W 1"])
-        #expect(reply.hasPrefix("-ERR the bucket is strict"))
+        let cluster = try RedisCluster(nodes: 4)
+        let bucket = try BucketName(ByteBuffer(string: "redis"))
+        try cluster.lose([3])
+        _ = try cluster.ask(.admin(.bucketSet(bucket, [.sloppy(false)])))
+        guard case .buckets(let report) = try cluster.ask(.admin(.bucketShow(bucket))) else {
+            Issue.record("the bucket is not shown")
+            return
+        }
+        try #require(report.strictness(of: bucket)?.guarantee.isWaiting == true)
+        #expect(try cluster.ask(cluster.connect(), ["GYRE.PUT redis k v W 1"]).hasPrefix("-ERR the bucket is strict"))
     }
 
     @Test(arguments: [

@@ -1,6 +1,7 @@
 import GyreBase
 import GyreCausality
 import GyreData
+import GyreMessages
 import GyreSimulator
 import NIOCore
 import TestSize
@@ -55,14 +56,33 @@ struct StreamTests {
         #expect(ends.map(\.count) == [1, 1, 1] && Set(ends).count == 3)
     }
 
-    @Test func olderNodesGetNoHeaderAndNoGroups() throws {
-        let cluster = try RedisCluster(nodes: 3, isUpgraded: false)
-        try converse("XADD s 5-1 f v\nwait 100", in: cluster)
-        #expect(
-            try cluster.ask(cluster.connect(), ["XGROUP CREATE s g 0"]).hasPrefix(
-                "-UNAVAILABLE this command is not available until all nodes")
-        )
-        #expect(cluster.records(of: try name("s")).map { Collection($0.versions[0])?.count(at: 0) } == [1, 1, 1])
+    /// Early releases stored only the entries of a stream.
+    @Test func aStoredStreamWithoutAHeaderIsReadAndGetsOne() throws {
+        let cluster = try RedisCluster(nodes: 3)
+        try converse("XADD source 5-1 f v1 | XADD source 6-1 f v2\nwait 100", in: cluster)
+        func stored(_ key: String) throws -> (version: Version, members: Collection) {
+            let version = try #require(cluster.records(of: try name(key))[0].withoutJournals().versions.first)
+            return (version, try #require(Collection(version)))
+        }
+        var (version, members) = try stored("source")
+        let headerKey = ByteBuffer(bytes: [UInt8](repeating: 0xFF, count: 16) + [0])
+        let hadHeader = members.remove(headerKey, at: 0)
+        try #require(hadHeader)
+        var put = PutRequest(
+            id: RequestID(client: 7, sequence: 1), name: try name("s"), seen: .overwrite, value: members.encoded)
+        put.metadata = version.metadata
+        _ = try cluster.ask(.put(put))
+        try converse(
+            """
+            wait 100
+            XLEN s -> :2
+            XADD s 6-1 f v -> -ERR The ID specified in XADD is equal or smaller than the target stream top item
+            """, in: cluster)
+        #expect(try stored("s").members.count(at: 0) == 2)
+        try converse("XADD s 7-1 f v3 | XLEN s -> $3 7-1 :3\nwait 100", in: cluster)
+        #expect(try stored("s").members.count(at: 0) == 4)
+        try converse("XGROUP CREATE s g 0 -> +OK", in: cluster)
+        #expect(try self.values(cluster.ask(cluster.connect(1), [Self.read])) == ["v1", "v2", "v3"])
     }
 
     @Test func eachEntryWakesAllReadersAndOneConsumer() throws {

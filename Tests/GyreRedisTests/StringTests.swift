@@ -85,7 +85,7 @@ struct StringTests {
 
     @Test(arguments: [3, 5])
     func anAbsoluteExpiryKeepsTheOrderOfStrictSets(nodes: Int) throws {
-        let cluster = try RedisCluster(nodes: nodes, format: .newest, isStrict: true)
+        let cluster = try RedisCluster(nodes: nodes, isStrict: true)
         for node in 0..<nodes {
             let client = cluster.connect(node)
             try cluster.ask(client, ["SET k 1", "SET k 2", "SET k 3 EXAT 4102444800", "SET k 4"])

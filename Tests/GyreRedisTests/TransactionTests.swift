@@ -9,7 +9,7 @@ import Testing
 struct TransactionTests {
     /// The keys that commands write where no commit is atomic: those that go out together, and `|` where a write waits for the one before.
     private static func stages(of commands: [String], after before: String = "") throws -> String {
-        let cluster = try RedisCluster(isUpgraded: false)
+        let cluster = try RedisCluster.loneSurvivor()
         try cluster.ask(cluster.connect(), before.split(separator: "|").map(String.init))
         _ = cluster.takeRequests()
         try cluster.ask(cluster.connect(), commands)
@@ -61,9 +61,9 @@ struct TransactionTests {
 
     @Test func thatRunKeyByKeyPushNothingAfterAFailedWrite() throws {
         try converse(
-            "MULTI | SETRANGE job 9000000 x | RPUSH queue job | EXEC | LLEN queue -> +OK +QUEUED +QUEUED *2 -TOOLARGE the data exceeds the limit of 8388608 bytes; split it across several keys "
+            "MULTI | SETRANGE job 40000000 x | RPUSH queue job | EXEC | LLEN queue -> +OK +QUEUED +QUEUED *2 -TOOLARGE the data exceeds the limit of \(KeyState.valueBytesMax) bytes; split it across several keys "
                 + "-UNAVAILABLE an earlier write of this transaction failed; this command was not run :0",
-            in: RedisCluster(isUpgraded: false))
+            in: RedisCluster.loneSurvivor())
     }
 
     @Test func failWithoutEffectOnlyWhereNoWriteWasDone() {
@@ -75,7 +75,7 @@ struct TransactionTests {
     }
 
     @Test func askForAllLeasesAtOnce() throws {
-        let cluster = try RedisCluster(nodes: 3, isUpgraded: false)
+        let cluster = try RedisCluster.halved()
         _ = cluster.takeRequests()
         try converse("MSETNX " + (0..<50).map { "k\($0) v" }.joined(separator: " ") + " -> :1", in: cluster)
         #expect(Set(cluster.takeRequests().map(\.at)).count == 2)

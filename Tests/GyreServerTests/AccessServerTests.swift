@@ -73,7 +73,7 @@ import Testing
             let me = try await owner.gatherStatus().reports[0].me
             let shop = try self.client(test, "shop", secret)
             let unknown = AdminRequest.inquire(Inquiry(topic: .init(rawValue: 200), body: ByteBuffer()))
-            for request in [unknown, .compare(partition: 0, .leaves(mask: 1)), .repairCancel(id: 1)] {
+            for request in [unknown, .cut(.view(1, .compare(partition: 0, .leaves(mask: 1)))), .repairCancel(id: 1)] {
                 let error = await #expect(throws: GyreError.self) { try await shop.call(.admin(.relay(me, request))) }
                 #expect(error?.isDenied == true)
             }

@@ -114,12 +114,13 @@ struct BadInputTests {
             let socket = try RawSocket(port: test.port)
             var hello = ByteBuffer()
             try FrameEncoder.encode(
-                Hello(protocolVersion: 1, cluster: "", role: .client(name: "slow")), into: &hello)
+                Hello(protocolVersion: WireLimits.protocolVersion, cluster: "", role: .client(name: "slow")),
+                into: &hello)
             for byte in hello.readableBytesView {
                 try socket.send([byte])
                 try await Task.sleep(for: .milliseconds(1))
             }
-            guard case .helloReply(.welcome) = try socket.receive() else {
+            guard case .helloReply(.welcomeWithID) = try socket.receive() else {
                 Issue.record("no welcome")
                 return
             }

@@ -20,14 +20,12 @@ private final class MockPeer {
     private let test: TestServer
     private let inbound: RawSocket
     private let clusterID: ClusterID?
-    private let version: UInt16
 
-    init(of test: TestServer, version: UInt16 = WireLimits.protocolVersion) throws {
-        self.version = version
+    init(of test: TestServer) throws {
         self.test = test
         self.listener = try TestListener(waitSeconds: 30)
         self.inbound = try RawSocket(port: test.port)
-        self.clusterID = try RawSocket(port: test.port).introduce(version: WireLimits.protocolVersion)?.accepted?
+        self.clusterID = try RawSocket(port: test.port).introduce()?.accepted?
             .clusterID
         let address = PeerAddress(host: "127.0.0.1", port: self.listener.port)
         let role = Hello.Role.peer(node: Self.id, address: address, partitionCount: 8, replicas: 1)
@@ -40,7 +38,7 @@ private final class MockPeer {
     /// Accepts and welcomes the next connection.
     func accept(as node: NodeID = MockPeer.id) throws -> RawSocket {
         let socket = try self.listener.acceptFrames()
-        _ = try socket.welcome(as: node, cluster: "gyre", clusterID: self.clusterID, version: self.version)
+        _ = try socket.welcome(as: node, cluster: "gyre", clusterID: self.clusterID)
         return socket
     }
 
@@ -119,14 +117,13 @@ struct BulkConnectionTests {
         }
     }
 
-    @Test(arguments: [(26, []), (27, [2, 1])] as [(UInt16, [Int])])
-    func shortMessagesShareAFrameOnlyIfThePeerReadsBatches(version: UInt16, batchSizes: [Int]) async throws {
+    @Test func shortMessagesShareAFrame() async throws {
         try await TestServer.with { test in
-            let peer = try MockPeer(of: test, version: version)
+            let peer = try MockPeer(of: test)
             try await peer.request(
                 self.short(1, "a"), self.short(2, "b"), .tombstones(.marker(round: 3)), self.short(4, "c"))
             #expect(try peer.link?.tags(4) == [1, 2, 3, 4])
-            #expect(peer.link?.batchSizes == batchSizes)
+            #expect(peer.link?.batchSizes == [2, 1])
         }
     }
 
@@ -240,7 +237,7 @@ struct BulkConnectionTests {
     @Test func aClientReceivesLongAndShortResponsesWhole() async throws {
         try await TestServer.with { test in
             let client = try RawSocket(port: test.port)
-            _ = try client.introduce(version: WireLimits.protocolVersion)
+            _ = try client.introduce()
             let big = try self.name("big")
             let put = PutRequest(id: RequestID(client: 1, sequence: 1), name: big, seen: .overwrite, value: self.record)
             _ = try client.ask(.put(put))

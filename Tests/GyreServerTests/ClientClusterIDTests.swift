@@ -27,19 +27,19 @@ private func statusReport(
 private struct FakeCluster {
     private(set) var nodes: [FakeNode] = []
 
-    init(count: Int, clusterID: ClusterID?, version: FormatVersion = .newest) async throws {
+    init(count: Int, clusterID: ClusterID?) async throws {
         for _ in 0..<count { self.nodes.append(try await FakeNode(node: 1) { _ in .silence }) }
-        await self.restart(Array(0..<count), clusterID: clusterID, version: version)
+        await self.restart(Array(0..<count), clusterID: clusterID)
     }
 
     /// Restarts some nodes. Their cluster has a member at every address, with NodeIDs that count up from `firstNode`.
     func restart(
-        _ indices: [Int], firstNode: UInt64 = 1, clusterID: ClusterID?, version: FormatVersion = .newest
+        _ indices: [Int], firstNode: UInt64 = 1, clusterID: ClusterID?
     ) async {
         let members = self.nodes.enumerated().map { (node: firstNode + UInt64($0), address: $1.address) }
         for index in indices {
             let report = statusReport(of: members[index].node, clusterID: clusterID, members: members)
-            await self.nodes[index].restart(as: members[index].node, clusterID: clusterID, version: version)
+            await self.nodes[index].restart(as: members[index].node, clusterID: clusterID)
             self.nodes[index].follow { $0 == .admin(.status) ? .response(.status(report)) : .response(stored) }
         }
     }
@@ -78,9 +78,9 @@ extension GyreClient {
 }
 
 @Suite(.timeLimit(.minutes(2))) struct ClientClusterIDTests {
-    @Test(arguments: [(staging, FormatVersion.newest), (nil, .newest), (nil, .keyOperations)])
-    func aNodeWithoutTheGivenIDGetsNeitherLoginNorRequest(id: ClusterID?, version: FormatVersion) async throws {
-        let cluster = try await FakeCluster(count: 1, clusterID: id, version: version)
+    @Test(arguments: [staging, nil])
+    func aNodeWithoutTheGivenIDGetsNeitherLoginNorRequest(id: ClusterID?) async throws {
+        let cluster = try await FakeCluster(count: 1, clusterID: id)
         let client = try cluster.client(of: [0]) { options in
             options.clusterID = "000000000000000a"
             options.login = ClientLogin(user: "ada", secret: "secret")
@@ -120,12 +120,12 @@ extension GyreClient {
         #expect(cluster.nodes[0].frameCount == 0)
     }
 
-    @Test(arguments: [[0], [0, 1, 2]], [(staging, FormatVersion.newest), (nil, .keyOperations)])
-    func aClientAdoptsTheClusterThatReplacedItsOwn(configured: [Int], new: (ClusterID?, FormatVersion)) async throws {
+    @Test(arguments: [[0], [0, 1, 2]])
+    func aClientAdoptsTheClusterThatReplacedItsOwn(configured: [Int]) async throws {
         let cluster = try await FakeCluster(count: 3, clusterID: shop)
         let client = try cluster.client(of: configured)
         #expect(try await client.answeringMembers() == [1, 2, 3])
-        await cluster.restart([2, 1, 0], firstNode: 11, clusterID: new.0, version: new.1)
+        await cluster.restart([2, 1, 0], firstNode: 11, clusterID: staging)
         try await client.writeEverywhere()
         #expect(try await client.answeringMembers() == [11, 12, 13])
     }
@@ -149,8 +149,8 @@ extension GyreClient {
         #expect(cluster.nodes.map(\.frameCount) == [0, 0])
     }
 
-    @Test func aClientReachesEveryMemberThroughARollingUpgrade() async throws {
-        let cluster = try await FakeCluster(count: 3, clusterID: nil, version: .keyOperations)
+    @Test func aClientReachesEveryMemberWhileItsClusterGetsAnID() async throws {
+        let cluster = try await FakeCluster(count: 3, clusterID: nil)
         let client = try cluster.client(of: [0])
         #expect(try await client.answeringMembers() == [1, 2, 3])
         let steps: [(index: Int, id: ClusterID?)] = [
@@ -170,7 +170,7 @@ extension GyreClient {
         let objection = expected.admit(NodeID(rawValue: 2), clusterID: shop)
         #expect(isLearned && objection == nil && expected.id == shop)
         let waiting = Welcome(
-            protocolVersion: FormatVersion.newest.rawValue, cluster: "test", node: NodeID(rawValue: 1))
+            protocolVersion: FormatVersion.current.rawValue, cluster: "test", node: NodeID(rawValue: 1))
         #expect(expected.successor(namedBy: [waiting]) == nil)
     }
 }

@@ -18,10 +18,9 @@ import Testing
                 return sent == 1 ? firstAnswer : .response(.operated(.incremented(sum: 1)))
             }
         }
-        let version = FormatVersion.keyOperations.rawValue
         let nodes = [
-            try await FakeNode(node: 1, version: version, script: script),
-            try await FakeNode(node: 2, version: version, script: script),
+            try await FakeNode(node: 1, script: script),
+            try await FakeNode(node: 2, script: script),
         ]
         var result = Result<Int64, GyreError>.success(0)
         try await withClient(of: nodes.map(\.address), timeout: .seconds(30)) { client in

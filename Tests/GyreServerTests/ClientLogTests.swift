@@ -5,27 +5,10 @@ import Logging
 import NIOConcurrencyHelpers
 import Testing
 
-/// Keeps the level, the message and the node of each event.
-private struct RecordingHandler: LogHandler {
-    let lines = NIOLockedValueBox<[String]>([])
-    var metadata = Logger.Metadata()
-    var logLevel = Logger.Level.info
-
-    subscript(metadataKey key: String) -> Logger.Metadata.Value? {
-        get { self.metadata[key] }
-        set { self.metadata[key] = newValue }
-    }
-
-    func log(event: LogEvent) {
-        let node = event.metadata?["node"]?.description ?? ""
-        self.lines.withLockedValue { $0.append("\(event.level) \(event.message) \(node)") }
-    }
-}
-
 @Suite(.timeLimit(.minutes(2))) struct ClientLogTests {
     @Test func anOutageIsLoggedOnceWhenItBeginsAndOnceWhenItEnds() async throws {
         let node = try await FakeNode(node: 1) { _ in .hangUp }
-        let handler = RecordingHandler()
+        let handler = RecordingHandler(field: "node")
         var options = ClientOptions()
         options.timeout = .seconds(20)
         let client = try GyreClient(

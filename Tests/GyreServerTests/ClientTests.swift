@@ -94,21 +94,9 @@ private func deadAddress() async throws -> PeerAddress {
         }
     }
 
-    @Test(arguments: [FormatVersion.safeguards, .keyOperations])
-    func anIncrementThatIsStoredIsNotReportedAsFailed(_ format: FormatVersion) async throws {
-        let isStored = NIOLockedValueBox(false)
-        let node = try await FakeNode(node: 1, version: format.rawValue) { request in
-            isStored.withLockedValue { isStored in
-                if request.keyOperation != nil {
-                    isStored = true
-                    return .response(.operated(.incremented(sum: 5)))
-                }
-                guard case .write = request else {
-                    return .response(isStored ? .failed(.corrupt) : .notFound(context: VersionVector()))
-                }
-                isStored = true
-                return .response(stored)
-            }
+    @Test func anIncrementThatIsStoredIsNotReportedAsFailed() async throws {
+        let node = try await FakeNode(node: 1) { request in
+            .response(request.keyOperation == nil ? .failed(.corrupt) : .operated(.incremented(sum: 5)))
         }
         try await withClient(of: [node.address]) { client in
             let sum = try await client.increment(bucket: "b", key: "k", by: 5)
@@ -116,9 +104,8 @@ private func deadAddress() async throws -> PeerAddress {
         }
     }
 
-    @Test(arguments: [(UInt16(16), false), (17, true)])
-    func onlyANodeThatKnowsItIsAskedToSkipTheLimitsForClients(_ version: UInt16, _ skips: Bool) async throws {
-        let node = try await FakeNode(node: 1, version: version) { _ in .response(stored) }
+    @Test func aNodeIsAskedToSkipTheLimitsForClients() async throws {
+        let node = try await FakeNode(node: 1) { _ in .response(stored) }
         try await withClient(of: [node.address]) { client in
             let name = try ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: "k"))
             var put = PutRequest(id: RequestID(client: 1, sequence: 1), name: name, seen: .blind, value: ByteBuffer())
@@ -126,7 +113,7 @@ private func deadAddress() async throws -> PeerAddress {
             _ = try await client.call(.put(put))
         }
         guard case .write(.put(let received)) = node.requests.last else { throw Missing.put }
-        #expect(node.requests.count == 1 && received.skipsClientLimits == skips)
+        #expect(node.requests.count == 1 && received.skipsClientLimits)
     }
 
     @Test func aContextOfAnotherKeyIsRefusedBeforeAnythingIsSent() async throws {
@@ -196,6 +183,29 @@ private func deadAddress() async throws -> PeerAddress {
         try await withClient(of: [try await deadAddress()], timeout: .seconds(60)) { client in
             await expect(code: .noNodeReachable) { try await client.get(bucket: "b", key: "k") }
         }
+    }
+
+    @Test(
+        arguments: [
+            (28, "runs a version before 0.26.0, which Gyre 0.27.0 cannot talk to; upgrade its cluster"),
+            (900, "uses protocol version 900, which this version does not support"),
+        ] as [(UInt16, String)])
+    func aNodeWithAnUnsupportedProtocolIsRefused(version: UInt16, reason: String) async throws {
+        let node = try await FakeNode(node: 1, version: version) { _ in .response(stored) }
+        try await withClient(of: [node.address]) { client in
+            let error = try #require(
+                await #expect(throws: GyreError.self) { try await client.get(bucket: "b", key: "k") })
+            #expect(error.code == .noNodeReachable && !error.mayHaveHappened)
+            #expect(error.message.contains("\(node.address)") && error.message.contains(reason), "\(error.message)")
+        }
+    }
+
+    @Test func aNodeOfThePreviousReleaseIsUsed() async throws {
+        let node = try await FakeNode(node: 1, version: FormatVersion.previous.rawValue) { _ in .response(stored) }
+        try await withClient(of: [node.address]) { client in
+            try await client.put(bucket: "b", key: "k", value: ByteBuffer(string: "v"), options: overwrite)
+        }
+        #expect(node.requests.count == 1)
     }
 
     @Test func anotherClustersNodeIsNamedInTheError() async throws {

@@ -34,7 +34,7 @@ final class FakeNode: Sendable {
         var connectionCount = 0
         var openCount = 0
         var refusal: String?
-        var version: UInt16
+        let version: UInt16
         var node: NodeID
         var clusterID: ClusterID?
         var frameCount = 0
@@ -52,7 +52,10 @@ final class FakeNode: Sendable {
     /// Buffers read, the handshake included.
     var readCount: Int { self.state.withLockedValue { $0.readCount } }
 
-    init(node: UInt64, port: Int = 0, refusal: String? = nil, version: UInt16 = 1, script: @escaping Script)
+    init(
+        node: UInt64, port: Int = 0, refusal: String? = nil, version: UInt16 = WireLimits.protocolVersion,
+        script: @escaping Script
+    )
         async throws
     {
         let id = NodeID(rawValue: node)
@@ -81,11 +84,10 @@ final class FakeNode: Sendable {
     func follow(_ script: @escaping Script) { self.state.withLockedValue { $0.script = script } }
 
     /// Ends all connections, and answers later handshakes as another process at the same address.
-    func restart(as node: UInt64, clusterID: ClusterID?, version: FormatVersion = .newest) async {
+    func restart(as node: UInt64, clusterID: ClusterID?) async {
         let channels = self.state.withLockedValue { state in
             state.node = NodeID(rawValue: node)
             state.clusterID = clusterID
-            state.version = version.rawValue
             defer { state.channels = [] }
             return state.channels
         }

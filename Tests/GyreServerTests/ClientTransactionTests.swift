@@ -64,10 +64,7 @@ import Testing
         for _ in 0..<1_000 {
             let status = try await clients[0].gatherStatus()
             let normal = status.reports.flatMap(\.members).count { $0.record.state == .normal }
-            let isOff = status.reports.flatMap(\.counters).contains {
-                $0.name == StatusReport.transactionsOff && $0.value > 0
-            }
-            if normal == 9, !isOff, !status.isRingChanging { break }
+            if normal == 9, !status.isRingChanging { break }
             try await Task.sleep(for: .milliseconds(20))
         }
         try await withThrowingTaskGroup(of: Void.self) { group in
@@ -165,18 +162,8 @@ import Testing
         }
     }
 
-    @Test func anOlderNodeIsSentNoCommit() async throws {
-        let node = try await FakeNode(node: 1) { _ in .response(stored) }
-        let client = try self.connect(node.address.description)
-        let error = try await self.failure(client) { try $0.delete(bucket: "b", key: "k") }
-        #expect(error?.message.contains("upgrade") == true)
-        try await client.delete(bucket: "b", key: "k", mode: .overwrite)
-        #expect(node.requests.count == 1 && node.connectionCount == 1)
-        try await node.stopListening()
-    }
-
     @Test func aCommitWithoutAnAnswerIsNotSentAgain() async throws {
-        let node = try await FakeNode(node: 1, version: 10) { _ in .hangUp }
+        let node = try await FakeNode(node: 1) { _ in .hangUp }
         let client = try self.connect(node.address.description)
         let error = try await self.failure(client) { try $0.delete(bucket: "b", key: "k") }
         #expect(error?.mayHaveHappened == true)

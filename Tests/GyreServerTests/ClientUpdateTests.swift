@@ -206,7 +206,7 @@ extension GyreClient {
         let properties = BucketRecord(
             name: try BucketName(ByteBuffer(string: bucket)), properties: BucketProperties(),
             version: BucketVersion(counter: 0, node: NodeID(rawValue: 1)))
-        let node = try await FakeNode(node: 1, version: FormatVersion.newest.rawValue) { request in
+        let node = try await FakeNode(node: 1) { request in
             switch request {
             case .get: .response(.notFound(context: VersionVector()))
             case .admin(.status): .response(report(of: []))

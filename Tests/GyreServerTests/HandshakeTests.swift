@@ -43,9 +43,11 @@ struct HandshakeTests {
             HelloCase("a peer with other replicas", peer(replicas: 3), names: ["3", "1"]),
             HelloCase(
                 "a client of another cluster",
-                Hello(protocolVersion: 1, cluster: "other", role: .client(name: "c")), names: ["other", "gyre"]),
+                Hello(protocolVersion: WireLimits.protocolVersion, cluster: "other", role: .client(name: "c")),
+                names: ["other", "gyre"]),
             HelloCase(
-                "protocol version 0", Hello(protocolVersion: 0, cluster: "", role: .client(name: "c")), names: ["0"]),
+                "protocol version 0", Hello(protocolVersion: 0, cluster: "", role: .client(name: "c")),
+                names: ["before 0.26.0"]),
         ])
     func refuses(_ example: HelloCase) async throws {
         try await TestServer.with { test in
@@ -101,7 +103,7 @@ struct HandshakeTests {
     }
 
     private func clusterID(of test: TestServer) throws -> ClusterID {
-        try #require(try RawSocket(port: test.port).introduce(version: WireLimits.protocolVersion)?.accepted?.clusterID)
+        try #require(try RawSocket(port: test.port).introduce()?.accepted?.clusterID)
     }
 
     @Test("refuses another process under this node's identity")

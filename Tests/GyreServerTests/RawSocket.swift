@@ -49,19 +49,19 @@ final class RawSocket {
     }
 
     /// Introduces itself as a client and returns the answer.
-    func introduce(cluster: String = "", version: UInt16 = 1) throws -> HelloReply? {
-        try self.send(.hello(Hello(protocolVersion: version, cluster: cluster, role: .client(name: "test"))))
+    func introduce(cluster: String = "") throws -> HelloReply? {
+        try self.send(
+            .hello(Hello(protocolVersion: WireLimits.protocolVersion, cluster: cluster, role: .client(name: "test"))))
         guard case .helloReply(let reply) = try self.receive() else { return nil }
         self.decoder.completeHandshake()
         return reply
     }
 
     /// Reads the hello of a node that dialled here, and welcomes it in the name of `node`.
-    func welcome(as node: NodeID, cluster: String, clusterID: ClusterID?, version: UInt16 = WireLimits.protocolVersion)
-        throws -> Hello?
-    {
+    func welcome(as node: NodeID, cluster: String, clusterID: ClusterID?) throws -> Hello? {
         guard case .hello(let hello) = try self.receive() else { return nil }
-        let welcome = Welcome(protocolVersion: version, cluster: cluster, node: node, clusterID: clusterID)
+        let welcome = Welcome(
+            protocolVersion: WireLimits.protocolVersion, cluster: cluster, node: node, clusterID: clusterID)
         try self.send(.helloReply(HelloReply(welcome)))
         self.decoder.completeHandshake()
         return hello

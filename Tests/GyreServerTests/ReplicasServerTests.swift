@@ -18,20 +18,18 @@ struct ReplicasServerTests {
         return if case .helloReply(.welcomeWithID) = try socket.receive() { true } else { false }
     }
 
-    private func ring(_ request: RingRequest, as version: UInt16, at port: UInt16) throws -> RingState? {
+    private func ring(_ request: RingRequest, at port: UInt16) throws -> RingState? {
         let socket = try RawSocket(port: port)
-        _ = try socket.introduce(version: version)
+        _ = try socket.introduce()
         try socket.send(.request(tag: 1, timeoutMilliseconds: 30_000, .admin(.ring(request))))
         return if case .response(_, .ring(let report)) = try socket.receive() { report.state } else { nil }
     }
 
-    @Test("welcomes peers with any N, and tells older clients the ring in the form that they read")
+    @Test("welcomes peers with any N")
     func welcomesAll() async throws {
         let node = try await TestServer.start { $0.replicas = 3 }
         #expect(try !self.isWelcome(replicas: 5, at: node.port))
-        #expect(try self.ring(.replicas(1), as: 13, at: node.port)?.replicas != nil)
-        let old = try #require(try self.ring(.report, as: 12, at: node.port))
-        #expect(old.replicas == nil)
+        #expect(try self.ring(.replicas(1), at: node.port)?.replicas != nil)
         #expect(try self.isWelcome(replicas: 5, at: node.port))
         try await node.stop()
     }

@@ -33,20 +33,16 @@ struct BallotFrameTests {
         return try decoder.next()
     }
 
-    private func check(_ message: PeerMessage, _ kind: FrameKind, _ payload: String, older: PeerMessage? = nil) throws {
+    private func check(_ message: PeerMessage, _ kind: FrameKind, _ payload: String) throws {
         let golden = try self.frame(kind, payload)
         var bytes = ByteBuffer()
         try FrameEncoder.encode(message, into: &bytes)
         #expect(bytes == golden)
         #expect(try self.decode(golden) == .peer(message))
-        #expect(message.downgraded(to: .ballots) == older ?? message)
-        #expect(message.downgraded(to: .tracking) == older ?? message)
-        #expect(message.downgraded(to: .openPromises) == message)
     }
 
     private func checkLock(_ message: LockMessage, _ payload: String) throws {
         try self.check(.lock(message), .lock, payload)
-        #expect(PeerMessage.lock(message).downgraded(to: .clusterIdentity) == nil)
     }
 
     private func promise(_ grant: PromiseRequest.Grant, _ depth: PromiseRequest.Depth, isFirm: Bool) -> LockMessage {
@@ -59,27 +55,23 @@ struct BallotFrameTests {
         "0000000000000001 00000002 01 0000000000000003 0000000000000004 0162016b 02 \(middle) 0000 0172"
     }
 
-    @Test func openPromisesAreLeftOutForOlderNodes() throws {
+    @Test func messagesAboutOpenPromisesHaveTheirBytes() throws {
         try self.check(
-            .fetched(tag: 1, .absent, promised: self.ballot), .fetched, "0000000000000001 03 \(Self.ballotBytes)",
-            older: .fetched(tag: 1, .absent))
+            .fetched(tag: 1, .absent, promised: self.ballot), .fetched, "0000000000000001 03 \(Self.ballotBytes)")
         try self.check(
             .replicate(tag: 1, name: self.name, record: self.record, need: .removal, role: .reaffirmation), .replicate,
-            "\(Self.tagAndName) 0172 32",
-            older: .replicate(tag: 1, name: self.name, record: self.record, need: .removal, role: .confirmation))
+            "\(Self.tagAndName) 0172 32")
         try self.check(
             .exchange(tag: 1, step: 2, partition: 3, .gatedRoot(4)), .exchange,
-            "0000000000000001 00000002 00000003 08 0000000000000004",
-            older: .exchange(tag: 1, step: 2, partition: 3, .root(4)))
+            "0000000000000001 00000002 00000003 08 0000000000000004")
         var get = GetRequest(name: self.name)
         get.hasExpiringFields = true
         try self.check(
             .forward(tag: 1, timeoutMilliseconds: 2, .get(get)), .forward,
-            "0000000000000001 00000002 02 0162016b 0000 02",
-            older: .forward(tag: 1, timeoutMilliseconds: 2, .get(GetRequest(name: self.name))))
+            "0000000000000001 00000002 02 0162016b 0000 02")
     }
 
-    @Test func lockMessagesAreSentOnlyToNodesThatReadThem() throws {
+    @Test func lockMessagesHaveTheirBytes() throws {
         let start = "09 \(Self.tagAndName) \(Self.ballotBytes)"
         try self.checkLock(self.promise(.held(7), .digest, isFirm: false), "\(start) 00 0000000000000007")
         try self.checkLock(self.promise(.wanted(milliseconds: 8), .record, isFirm: true), "\(start) 07 00000008")

@@ -37,22 +37,7 @@ import Testing
         #expect(back.count == BucketRecord.countMax)
     }
 
-    @Test func anOlderNodeGetsOneVersionForEachRecord() throws {
-        var properties = BucketProperties()
-        properties.home = BucketHome("us", isMoving: true)
-        let version = BucketVersion(counter: 2, node: NodeID(rawValue: 2))
-        let new = try self.records(["b"]).map { $0.changed(to: properties, version: version) }
-        let old = new.map { BucketRecord(name: $0.name, properties: properties, version: version) }
-        #expect(new != old)
-        let gossip = PeerMessage.buckets(.records(new, wantsRest: true))
-        #expect(gossip.downgraded(to: .regionReplay) == gossip)
-        #expect(gossip.downgraded(to: .largeValues) == .buckets(.records(old, wantsRest: true)))
-        let flush = PeerMessage.region(.flush(tag: 1, table: 2, homes: new))
-        #expect(flush.downgraded(to: .regionReplay) == flush)
-        #expect(flush.downgraded(to: .largeValues) == .region(.flush(tag: 1, table: 2, homes: old)))
-    }
-
-    @Test func recordsWithOriginsHaveStableBytesAndAreNotSentToOlderNodes() throws {
+    @Test func recordsWithOriginsHaveStableBytes() throws {
         let record: [UInt8] = [1, 1, 0x62, 1, 0, 0, 0, 0, 0, 0, 0, 1, 0]
         let origins: [UInt8] = [1, 5, 0, 0, 0, 0, 0, 0, 0, 7, 4, 6, 1, 0, 0, 0, 0, 0, 0, 0, 7, 1, 3, 1]
         let payload = ByteBuffer(bytes: [3, 1] + record + origins)
@@ -64,8 +49,6 @@ import Testing
         var frame = ByteBuffer()
         try FrameEncoder.encode(message, into: &frame)
         #expect(frame.readableBytesView.suffix(payload.readableBytes).elementsEqual(payload.readableBytesView))
-        #expect(message.downgraded(to: .recordOrigins) == message)
-        #expect(message.downgraded(to: .ringCancellation) == nil)
     }
 
     @Test func aTableAboveTheLimitIsNotSent() throws {

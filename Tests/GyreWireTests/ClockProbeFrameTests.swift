@@ -19,7 +19,5 @@ import Testing
         #expect(frame.getInteger(at: 5, as: UInt8.self) == 0x42)
         #expect(frame.getSlice(at: 16, length: frame.readableBytes - 16) == payload)
         #expect(Conversation(frame, pieceBytes: .max, handshakeDone: true).frames == [.peer(message)])
-        #expect(message.downgraded(to: FormatVersion(rawValue: 25)) == nil)
-        #expect(message.downgraded(to: FormatVersion(rawValue: 26)) == message)
     }
 }

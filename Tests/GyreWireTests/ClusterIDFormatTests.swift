@@ -13,7 +13,7 @@ struct ClusterIDFormatTests {
 
     private var welcome: Welcome {
         Welcome(
-            protocolVersion: 19, cluster: "c", node: NodeID(rawValue: 9), region: "eu", clusterID: self.id,
+            protocolVersion: 29, cluster: "c", node: NodeID(rawValue: 9), region: "eu", clusterID: self.id,
             missingOwner: "n1")
     }
 
@@ -24,7 +24,7 @@ struct ClusterIDFormatTests {
 
     @Test func aWelcomeHasItsBytes() throws {
         let parts: [[UInt8]] = [
-            [4, 0, 19, 1, 0x63], [0, 0, 0, 0, 0, 0, 0, 9], self.idBytes, [2, 0x65, 0x75], [2, 0x6E, 0x31],
+            [4, 0, 29, 1, 0x63], [0, 0, 0, 0, 0, 0, 0, 9], self.idBytes, [2, 0x65, 0x75], [2, 0x6E, 0x31],
         ]
         let frame = Frame.helloReply(HelloReply(self.welcome))
         var bytes = ByteBuffer()
@@ -35,24 +35,27 @@ struct ClusterIDFormatTests {
         #expect(try decoder.next() == frame)
     }
 
-    @Test func olderProgramsGetTheWelcomeThatTheyRead() {
+    @Test func aWelcomeUsesTheShortestFormThatHasItsFields() {
         var welcome = self.welcome
-        welcome.protocolVersion = 18
+        welcome.clusterID = nil
+        #expect(HelloReply(welcome) == .welcomeWithID(welcome))
+        welcome.missingOwner = nil
         #expect(
-            HelloReply(welcome) == .welcomeInRegion(protocolVersion: 18, cluster: "c", node: welcome.node, region: "eu")
+            HelloReply(welcome) == .welcomeInRegion(protocolVersion: 29, cluster: "c", node: welcome.node, region: "eu")
         )
-        welcome.protocolVersion = 15
-        #expect(HelloReply(welcome) == .welcome(protocolVersion: 15, cluster: "c", node: welcome.node))
+        welcome.region = nil
+        #expect(HelloReply(welcome) == .welcome(protocolVersion: 29, cluster: "c", node: welcome.node))
     }
 
-    @Test func theIDPrecedesTheOlderFormOfTheRing() throws {
+    @Test func theIDPrecedesTheRestOfTheRing() throws {
         let committed = RingState(version: 2, base: self.owners, next: nil, replicas: 2, clusterID: self.id)
         let proposed = RingState(version: 0, base: [], next: self.owners, nextClusterID: self.id)
         for (state, prefix) in [(committed, UInt8(3)), (proposed, 4)] {
-            let bytes = [prefix] + self.idBytes + Array(state.withoutClusterID.document.readableBytesView)
+            let withoutID = RingState(
+                version: state.version, base: state.base, next: state.next, replicas: state.replicas)
+            let bytes = [prefix] + self.idBytes + Array(withoutID.document.readableBytesView)
             #expect(state.document == ByteBuffer(bytes: bytes))
             #expect(try self.ring(bytes) == state)
-            #expect(PeerMessage.ring(.state(state, wantsRest: false)).downgraded(to: .keyOperations) == nil)
         }
     }
 
@@ -65,19 +68,5 @@ struct ClusterIDFormatTests {
             [[3], self.idBytes, [3], self.idBytes, formed],
         ]
         for parts in cases { #expect(throws: DecodeError.self) { try self.ring(Array(parts.joined())) } }
-    }
-
-    @Test func olderClientsGetTheRingWithoutTheID() {
-        func report(_ state: RingState) -> ClientResponse {
-            .ring(
-                RingReport(
-                    state: state, waitsFor: [], partitionsGained: 0, partitionsMissing: 0, partitionsForeign: 0,
-                    bytesFetched: 0, keysFetched: 0, elapsedMilliseconds: 0))
-        }
-        let state = RingState(version: 2, base: self.owners, next: nil, replicas: 2, clusterID: self.id)
-        #expect(report(state).downgraded(to: .clusterIdentity) == report(state))
-        #expect(
-            report(state).downgraded(to: .keyOperations)
-                == report(RingState(version: 2, base: self.owners, next: nil, replicas: 2)))
     }
 }

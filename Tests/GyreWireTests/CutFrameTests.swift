@@ -86,19 +86,8 @@ import Testing
             response: .partitions([5], target: self.node, isDamaged: false), [6, 1], self.u32(5), [1], self.u64(9), [0])
     }
 
-    @Test func nothingIsSentToOlderNodes() {
-        let request = AdminRequest.cut(.view(4, .keepOpen))
-        let relayed = ClientRequest.admin(.relay(self.node, request))
-        for message in [PeerMessage.cut(attempt: 7, .cancel), .forward(tag: 1, timeoutMilliseconds: 5, relayed)] {
-            #expect(message.downgraded(to: .regionReplay) == nil)
-            #expect(message.downgraded(to: .backupCuts) == message)
-        }
-        #expect(relayed.formatNeeded?.format == .backupCuts)
-        #expect(ClientRequest.admin(request).formatNeeded?.format == .backupCuts)
-    }
-
-    @Test func aCutNeedsThePermissionOfAComparison() {
-        let needed = AdminRequest.compare(partition: 0, .root(0)).accessNeed
+    @Test func aCutNeedsThePermissionToReadAllBuckets() {
+        let needed = AccessNeed.everywhere(.read)
         #expect(AdminRequest.cut(.take(limitMilliseconds: 50, excluded: [])).accessNeed == needed)
         #expect(AdminRequest.relay(self.node, .cut(.view(4, .storedPartitions))).accessNeed == needed)
     }

@@ -19,7 +19,7 @@ struct DiskNeedFrameTests {
         return .forward(tag: 1, timeoutMilliseconds: 2, .put(put))
     }
 
-    private func check(_ message: PeerMessage, endsWith golden: String, toOlder older: PeerMessage) throws {
+    private func check(_ message: PeerMessage, endsWith golden: String) throws {
         var bytes = ByteBuffer()
         try FrameEncoder.encode(message, into: &bytes)
         let text = bytes.readableBytesView.map { hexadecimal(UInt64($0)).suffix(2) }.joined()
@@ -27,34 +27,27 @@ struct DiskNeedFrameTests {
         var decoder = FrameDecoder(handshakeDone: true)
         decoder.append(bytes)
         #expect(try decoder.next() == .peer(message))
-        #expect(message.downgraded(to: FormatVersion(rawValue: 17)) == message)
-        #expect(message.downgraded(to: FormatVersion(rawValue: 16)) == older)
     }
 
     @Test func aPutHasItsNeedAmongItsFlags() throws {
-        try self.check(
-            self.forward(.update), endsWith: "0162016b 03 08 00 00 0000 0172", toOlder: self.forward(.addition))
-        try self.check(
-            self.forward(.removal), endsWith: "0162016b 03 10 00 00 0000 0172", toOlder: self.forward(.addition))
+        try self.check(self.forward(.update), endsWith: "0162016b 03 08 00 00 0000 0172")
+        try self.check(self.forward(.removal), endsWith: "0162016b 03 10 00 00 0000 0172")
     }
 
     @Test func copiesEndWithTheirNeed() throws {
         try self.check(
-            .replicate(tag: 1, name: self.name, record: self.record, need: .removal), endsWith: "0162016b 0172 02",
-            toOlder: .replicate(tag: 1, name: self.name, record: self.record))
+            .replicate(tag: 1, name: self.name, record: self.record, need: .removal), endsWith: "0162016b 0172 02")
         let parties = Parties(holders: [], deciders: [])
         let records = [NamedRecord(name: self.name, record: self.record)]
         try self.check(
-            .transaction(self.id, .prepare(grant: 7, parties, records, need: .update)), endsWith: "0162016b 0172 01",
-            toOlder: .transaction(self.id, .prepare(grant: 7, parties, records)))
+            .transaction(self.id, .prepare(grant: 7, parties, records, need: .update)), endsWith: "0162016b 0172 01")
     }
 
-    @Test func aFullHolderGivesItsDotOnlyToANodeThatKnowsWhatFits() throws {
+    @Test func aFullHolderSendsItsFreeSpaceAfterItsDot() throws {
         let dot = Dot(node: NodeID(rawValue: 8), counter: 9)
         let room = DiskRoom(freeBytes: 3, sizeBytes: 4)
         try self.check(
             .transaction(self.id, .locked(round: 1, count: 2, grant: 7, dot: dot, fullDisk: room)),
-            endsWith: "0000000000000009 0000000000000008 0000000000000003 0000000000000004",
-            toOlder: .transaction(self.id, .locked(round: 1, count: 2, grant: 7, dot: nil)))
+            endsWith: "0000000000000009 0000000000000008 0000000000000003 0000000000000004")
     }
 }

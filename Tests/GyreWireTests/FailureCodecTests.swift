@@ -19,7 +19,7 @@ struct FailureCodecTests {
     }
 
     @Test(
-        "a cause has the bytes that older programs send for it, and is recognized by them",
+        "a cause has the bytes that the previous release sends for it",
         arguments: [
             (Failure.diskFull, Failure.unavailable(needed: 0, got: 0)),
             (.clocksDisagree, .unavailable(needed: 255, got: 255)),
@@ -55,18 +55,12 @@ struct FailureCodecTests {
         #expect(try self.received(form) == .response(tag: 1, .failed(cause)))
     }
 
-    @Test("a read-only bucket is named, except to older programs", arguments: ["jobs", "a; bucket b", "größe"])
+    @Test("a read-only bucket is named", arguments: ["jobs", "a; bucket b", "größe"])
     func readOnlyBuckets(bucket: String) throws {
         let home = BucketHome("eu", isMoving: true)
         let failure = Failure.readOnly(home, bucket: bucket)
         let reason = "the bucket is read-only here: its home is moving to region eu; bucket \(bucket)"
         try self.frozenForms(cause: failure, form: .badRequest(reason))
-        let response = ClientResponse.failed(failure)
-        #expect(response.downgraded(to: .regionReplay) == response)
-        #expect(response.downgraded(to: .largeValues) == .failed(.readOnly(home)))
-        let forwarded = PeerMessage.forwarded(tag: 1, response)
-        #expect(forwarded.downgraded(to: .regionReplay) == forwarded)
-        #expect(forwarded.downgraded(to: .largeValues) == .forwarded(tag: 1, .failed(.readOnly(home))))
     }
 
     @Test("a conflict arrives as a failure that is still retried", arguments: [Failure.lockBusy, .conflict])

@@ -21,7 +21,5 @@ import Testing
         try FrameEncoder.encode(Frame.peer(message), into: &frame)
         #expect(frame.getSlice(at: 16, length: frame.readableBytes - 16)?.hexDump(format: .compact) == payload)
         #expect(Conversation(frame, pieceBytes: .max, handshakeDone: true).frames == [.peer(message)])
-        #expect(message.downgraded(to: FormatVersion(rawValue: 26)) == nil)
-        #expect(message.downgraded(to: FormatVersion(rawValue: 27)) == message)
     }
 }

@@ -48,7 +48,7 @@ extension Golden {
         "request-repair-part": "admin *", "request-repair-counts": "admin *", "request-repair-cancel": "admin *",
         "bucket-list": "list *", "bucket-show": "login", "bucket-set": "admin carts",
         "bucket-unset": "admin carts", "request-list": "list carts", "request-list-buckets": "list *",
-        "compare": "read *", "request-moment": "login", "clear": "write,list carts", "access-mode": "admin *",
+        "request-moment": "login", "clear": "write,list carts", "access-mode": "admin *",
         "access-set-mode": "admin *", "access-users": "admin *", "access-user": "be ada", "access-change": "admin *",
         "login": "nothing",
     ]
@@ -93,20 +93,7 @@ private func text(_ need: AccessNeed) -> String {
         }
     }
 
-    @Test func olderPeersAndClientsAreSentNothingOfIt() throws {
-        let old = FormatVersion.tombstoneGC
-        for (name, frame) in try Golden.access() {
-            if case .peer(let message) = frame { #expect(message.downgraded(to: old) == nil, "\(name)") }
-            guard case .request(_, _, let request) = frame else { continue }
-            let message = PeerMessage.forward(tag: 1, timeoutMilliseconds: 1, request)
-            #expect(message.downgraded(to: old) == nil && message.downgraded(to: .access) == message)
-        }
-        let denied = ClientResponse.failed(.denied("why"))
-        #expect(denied.downgraded(to: old) == .failed(.badRequest("why")))
-        #expect(denied.downgraded(to: .access) == denied)
-    }
-
-    @Test func rulesHaveGoldenBytesAndOlderClientsAreNotShownThem() throws {
+    @Test func rulesHaveGoldenBytes() throws {
         let ada = try UserName("ada")
         let rules = UserRules(keys: [.init(ByteBuffer(string: "a*"), .read)], channels: [], commands: ["-del"])
         func payload(_ frame: Frame) throws -> String {
@@ -126,11 +113,11 @@ private func text(_ need: AccessNeed) -> String {
         let user = UserReport(name: ada, isEnabled: true, secretCount: 0, grants: [], rules: rules)
         let report = ClientResponse.access(AccessReport(mode: .on, users: [user]))
         #expect(
-            try payload(.response(tag: 1, report.downgraded(to: FormatVersion(rawValue: 12))))
+            try payload(.response(tag: 1, report))
                 == "0c030103616461030000020102612a0101042d64656c")
+        let plain = UserReport(name: ada, isEnabled: true, secretCount: 0, grants: [], rules: UserRules())
         #expect(
-            try payload(.response(tag: 1, report.downgraded(to: FormatVersion(rawValue: 11)))) == "0c030103616461010000"
-        )
+            try payload(.response(tag: 1, .access(AccessReport(mode: .on, users: [plain])))) == "0c030103616461010000")
     }
 
     @Test func aSecretThatIsTooLongIsNotSent() throws {

@@ -109,7 +109,7 @@ enum Golden {
             ("claim-read", peer(.lock(.acquireAndRead(tag: 1, milliseconds: 2, name: name)))),
             ("tombstones-list", peer(.tombstones(.list(round: 1, view: 2, from: Token(rawValue: 3), countMax: 4)))),
             ("tombstones-listed", peer(.tombstones(.listed(round: 1, marks: [mark], last: Token(rawValue: 4))))),
-            ("tombstones-finish", peer(.tombstones(.finish(round: 1)))),
+            ("tombstones-finish", peer(.tombstones(.finish(round: 1, marks: [mark])))),
             ("tombstones-marker", peer(.tombstones(.marker(round: 1)))),
             ("tombstones-quiet", peer(.tombstones(.quiet(round: 1)))),
             ("tombstones-drop", peer(.tombstones(.drop(round: 1, marks: [mark])))),
@@ -158,8 +158,6 @@ extension Golden {
             ("request-list-buckets", .request(tag: 1, timeoutMilliseconds: 1_000, .list(all))),
             ("names", .response(tag: 1, .listed(ListedNames(names: [bucket, prefix], next: position)))),
             ("names-last", .response(tag: 1, .listed(ListedNames(names: [], next: nil)))),
-            ("compare", .request(tag: 1, timeoutMilliseconds: 1_000, .admin(.compare(partition: 7, .root(9))))),
-            ("compared", .response(tag: 1, .compared(.same))),
             ("request-moment", .request(tag: 1, timeoutMilliseconds: 1_000, .admin(.moment(after: nil)))),
             (
                 "forward-moment",

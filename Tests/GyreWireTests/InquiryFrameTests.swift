@@ -35,15 +35,4 @@ import Testing
             _ = try ClientRequest(decoding: &reader)
         }
     }
-
-    @Test func anOlderPeerIsAskedDirectlyAndHearsNoInquiry() {
-        func forward(_ request: AdminRequest) -> PeerMessage {
-            .forward(tag: 1, timeoutMilliseconds: 1, .admin(request))
-        }
-        #expect(forward(.relay(Self.node, .status)).downgraded(to: FormatVersion(rawValue: 12)) == forward(.status))
-        #expect(forward(.relay(Self.node, Self.inquiry)).downgraded(to: FormatVersion(rawValue: 12)) == nil)
-        #expect(
-            forward(.relay(Self.node, Self.inquiry)).downgraded(to: FormatVersion(rawValue: 13))
-                == forward(.relay(Self.node, Self.inquiry)))
-    }
 }

@@ -102,9 +102,4 @@ import Testing
             try self.encoded(self.frame(request))
         }
     }
-
-    @Test func olderNodesAreNotSentKeyOperations() throws {
-        #expect(
-            ClientRequest.admin(.operate(try self.request(.increment(by: 1)))).formatNeeded?.format == .keyOperations)
-    }
 }

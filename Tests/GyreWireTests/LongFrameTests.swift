@@ -48,7 +48,7 @@ struct LongFrameTests {
             let isEqual = self.joined(try FrameEncoder.parts(of: message)) == whole
             #expect(isEqual, "\(message.kind)")
         }
-        let response = ClientResponse.compared(.records(records))
+        let response = ClientResponse.cut(.compared(.records(records), isDamaged: false))
         var whole = ByteBuffer()
         try FrameEncoder.encode(response, tag: 7, into: &whole)
         let isEqual = self.joined(try FrameEncoder.parts(of: response, tag: 7)) == whole

@@ -89,7 +89,7 @@ struct RandomFrames {
                 round: round, view: self.random.next(), from: Token(rawValue: self.random.next()),
                 countMax: self.word32())
         case 1: return .listed(round: round, marks: marks, last: Token(rawValue: self.random.next()))
-        case 2: return .finish(round: round)
+        case 2: return .finish(round: round, marks: marks)
         case 3: return .marker(round: round)
         case 4: return .quiet(round: round)
         case 5: return .drop(round: round, marks: marks)
@@ -168,7 +168,7 @@ struct RandomFrames {
         case 10: .admin(.repairCancel(id: self.random.next()))
         case 11: .list(self.listRequest())
         case 12:
-            .admin(.compare(partition: self.word32(), .leaves(mask: self.word32())))
+            .admin(.cut(.view(self.random.next(), .compare(partition: self.word32(), .leaves(mask: self.word32())))))
         case 13: .admin(.moment(after: self.coin() ? HybridTime(rawValue: self.random.next()) : nil))
         case 14: .admin(.clear(self.clearRequest()))
         case 15: .admin(.access(self.accessRequest()))

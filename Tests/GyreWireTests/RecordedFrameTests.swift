@@ -1,84 +1,59 @@
 import Foundation
 import GyreBase
-import GyreCausality
 import GyreMessages
 import GyreWire
 import NIOCore
 import Testing
 
-/// The frames of nodes and clients of commit 8569ea5, and of linked regions of 0.19.1. `Tests/upgrade/record_frames.py`
-/// has recorded them.
-@Suite("Frames of earlier versions") struct RecordedFrameTests {
-    private struct Recorded {
-        let speaker: FormatVersion
-        let listener: FormatVersion
-        let bytes: ByteBuffer
-    }
+/// The frames of nodes, clients and linked regions of the previous release, as `Tests/upgrade/record_frames.py` has
+/// recorded them.
+@Suite("Frames of the previous release")
+struct RecordedFrameTests {
+    private let recorded: [ByteBuffer]
 
-    /// The kind of a frame, and the number in its payload that says what kind of message it is.
-    private struct Shape: Hashable {
-        /// Where that number stands (see `Frame.swift` and `PeerCodec.swift`).
-        private static let places: [FrameKind: Int] = [
-            .clientRequest: 12, .clientResponse: 8, .replicated: 8, .fetched: 8, .forward: 12, .forwarded: 8,
-            .membership: 0,
-            .exchange: 16, .exchanged: 12, .repair: 0, .buckets: 0, .ring: 0, .listed: 8, .traced: 25,
-        ]
-        let kind: UInt8?
-        let number: UInt8?
-
-        init(_ frame: ByteBuffer) {
-            let kind: UInt8? = frame.getInteger(at: frame.readerIndex + 5)
-            self.kind = kind
-            self.number = kind.flatMap(FrameKind.init).flatMap { Self.places[$0] }.flatMap {
-                frame.getInteger(at: frame.readerIndex + 16 + $0)
-            }
+    init() throws {
+        let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../upgrade/frames.txt")
+        self.recorded = try String(contentsOf: file, encoding: .utf8).split(separator: "\n").map {
+            try ByteBuffer(plainHexEncodedBytes: String($0))
         }
     }
 
-    private static func recorded(_ name: String = "frames.txt") throws -> [Recorded] {
-        let file = URL(filePath: #filePath).deletingLastPathComponent().appending(path: "../upgrade/\(name)")
-        return try String(contentsOf: file, encoding: .utf8).split(separator: "\n").map { line in
-            let words = line.split(separator: " ")
-            try #require(words.count == 3)
-            return Recorded(
-                speaker: FormatVersion(rawValue: try #require(UInt16(words[0]))),
-                listener: FormatVersion(rawValue: try #require(UInt16(words[1]))),
-                bytes: try ByteBuffer(plainHexEncodedBytes: String(words[2])))
-        }
+    private func kind(of bytes: ByteBuffer) throws -> FrameKind {
+        try #require(bytes.getInteger(at: bytes.readerIndex + 5, as: UInt8.self).flatMap(FrameKind.init))
     }
 
-    @Test(
-        "are read, and are written with the same bytes",
-        arguments: zip(["frames.txt", "region_frames22.txt"], [300, 30]))
-    func areReadAndWritten(file: String, countMin: Int) throws {
-        let recorded = try Self.recorded(file)
-        #expect(recorded.count > countMin)
-        for frame in recorded {
-            let isHandshake = Shape(frame.bytes).kind.flatMap(FrameKind.init)?.isHandshake ?? false
-            var decoder = FrameDecoder(handshakeDone: !isHandshake)
-            decoder.append(frame.bytes)
-            let next = try decoder.next()
-            let read = try #require(next)
+    private func decoded(_ bytes: ByteBuffer) throws -> Frame {
+        var decoder = FrameDecoder(handshakeDone: try !self.kind(of: bytes).isHandshake)
+        decoder.append(bytes)
+        let frame = try decoder.next()
+        return try #require(frame)
+    }
+
+    @Test("are read, and are written with the same bytes")
+    func areReadAndWritten() throws {
+        #expect(self.recorded.count > 300)
+        for bytes in self.recorded {
             var again = ByteBuffer()
-            try FrameEncoder.encode(read, into: &again)
-            #expect(again == frame.bytes)
-            if case .peer(let message) = read, frame.listener == .unversioned || frame.listener == .largeValues {
-                #expect(message.downgraded(to: frame.listener) == message)
-            }
+            try FrameEncoder.encode(try self.decoded(bytes), into: &again)
+            #expect(again == bytes)
         }
     }
 
-    @Test("are all that a node says to one of 8569ea5")
-    func nothingElseIsSaid() throws {
-        let known = Set(try Self.recorded().filter { $0.listener == .unversioned }.map { Shape($0.bytes) })
-        for (name, frame) in try Golden.frames() {
-            guard case .peer(let message) = frame, let said = message.downgraded(to: .unversioned) else {
-                continue
-            }
-            var bytes = ByteBuffer()
-            try FrameEncoder.encode(said, into: &bytes)
-            #expect(known.contains(Shape(bytes)), "\(name)")
-            if case .forward(_, _, .write(.put(let put))) = said { #expect(put.time == nil, "\(name)") }
-        }
+    @Test("include the traffic of peers, clients and regions")
+    func includeAllTraffic() throws {
+        let kinds = Set(try self.recorded.map(self.kind(of:)))
+        let expected: Set<FrameKind> = [
+            .clientRequest, .clientResponse, .restoreRequest, .replicate, .fetch, .forward, .membership, .hint,
+            .exchange, .ring, .lock, .tombstones, .access, .published, .transaction, .region, .strictness, .cut,
+        ]
+        #expect(expected.subtracting(kinds).isEmpty)
+    }
+
+    /// This fails after a release until its frames have been recorded.
+    @Test("name the previous protocol version in their handshakes")
+    func areOfThePreviousRelease() throws {
+        var versions: Set<UInt16> = []
+        for case .hello(let hello) in try self.recorded.map(self.decoded) { versions.insert(hello.protocolVersion) }
+        #expect(versions == [FormatVersion.previous.rawValue])
     }
 }

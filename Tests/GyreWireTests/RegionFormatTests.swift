@@ -18,9 +18,9 @@ struct RegionFormatTests {
         try ObjectName(bucket: ByteBuffer(string: "b"), key: ByteBuffer(string: "k"))
     }
 
-    private static func bucket(home: BucketHome? = BucketHome("eu", isMoving: true)) throws -> BucketRecord {
+    private static func bucket() throws -> BucketRecord {
         var properties = BucketProperties()
-        (properties.sloppy, properties.home) = (false, home)
+        (properties.sloppy, properties.home) = (false, BucketHome("eu", isMoving: true))
         return BucketRecord(
             name: try BucketName(ByteBuffer(string: "b")), properties: properties,
             version: BucketVersion(counter: 3, node: Self.node))
@@ -43,6 +43,7 @@ struct RegionFormatTests {
         let rest = [Unmerged(place: 2, behind: nil), Unmerged(place: 3, behind: mark)]
         let share = LinkShare(region: 4, lag: 5, bytes: 6, uncompared: 7, paced: 8, fault: "f")
         let (name, bucket) = (try Self.name(), try Self.bucket())
+        let record = NamedRecord(name: name, record: ByteBuffer(string: "r"))
         let feed = FeedRequest(bucket: bucket.name, prefix: ByteBuffer(string: "p"), cursor: Self.cursor)
         return [
             (.hello(hello), "01 \(Self.nodeBytes) 07 \(table) 027573 40 11 10 026f6e 01 0304 05"),
@@ -51,7 +52,7 @@ struct RegionFormatTests {
             (.view(view), "04 06 \(ring) 01 \(Self.nodeBytes) 016e 03683a31"),
             (.ping(sent: 1, date: 2, ceiling: 3, table: 300), "05 01 02 03 ac02"),
             (.pong(sent: 1, wall: 2), "06 01 02"),
-            (.records(tag: 2, [NamedRecord(name: name, record: ByteBuffer(string: "r"))]), "07 02 01 0162016b 0172"),
+            (.changes(tag: 2, [record], exact: []), "12 02 01 0162016b 0172 00"),
             (.merged(tag: 1, but: rest), "08 01 02 0200 0301 0102030405060708090a0b0c0d0e0f1011121314"),
             (.flush(tag: 2, table: 3, homes: [bucket]), "09 02 03 01 \(Self.bucketBytes)"), (.flushed(tag: 2), "0a 02"),
             (.beat(RegionBeat(table: 1, watchedFor: 2, losses: 3, links: [share])), "0b 01 02 03 01 0405060708 0166"),
@@ -90,15 +91,13 @@ struct RegionFormatTests {
         }
     }
 
-    @Test func messagesHaveTheirBytesAndReachNoOlderPeer() throws {
+    @Test func messagesHaveTheirBytes() throws {
         for (message, payload) in try Self.messages() {
             try self.expect(.peer(.region(message)), kind: 0x3F, payload)
-            #expect(PeerMessage.region(message).downgraded(to: FormatVersion(rawValue: 15)) == nil)
-            #expect(PeerMessage.region(message).downgraded(to: FormatVersion(rawValue: 16)) == .region(message))
         }
     }
 
-    @Test func messagesAboutCopiesAndFirstLinksHaveTheirBytesAndReachNoOlderPeer() throws {
+    @Test func messagesAboutCopiesAndFirstLinksHaveTheirBytes() throws {
         var inventory = LinkInventory()
         inventory.nodes = [Self.node]
         inventory.restoredFrom = [Self.node]
@@ -107,51 +106,39 @@ struct RegionFormatTests {
         inventory.buckets = [try Self.bucket()]
         let nodes = "01 \(Self.nodeBytes)"
         let position = try #require(ListPosition(rawValue: 300))
-        let messages: [(RegionMessage, String, older: RegionMessage?)] = [
-            (.copyRefused(reason: "no", by: 7, .copy), "0e 026e6f 07 02", .refused(reason: "no", by: nil)),
-            (.check(.working), "0f 01", nil),
-            (.check(.inventory(inventory)), "0f 02 \(nodes) \(nodes) 01 0161 01 0162 01 \(Self.bucketBytes)", nil),
-            (.check(.list(from: position)), "0f 03 ac02", nil),
-            (.check(.keys([try Self.name()], next: position)), "0f 04 01 0162016b 01 ac02", nil),
-            (.askBacklog(tag: 2), "10 02", nil),
-            (.backlog(tag: 2, LinkBacklog(lagMilliseconds: 3, uncompared: 4, sentBytes: 5)), "11 02 03 04 05", nil),
+        let messages: [(RegionMessage, String)] = [
+            (.copyRefused(reason: "no", by: 7, .copy), "0e 026e6f 07 02"),
+            (.check(.working), "0f 01"),
+            (.check(.inventory(inventory)), "0f 02 \(nodes) \(nodes) 01 0161 01 0162 01 \(Self.bucketBytes)"),
+            (.check(.list(from: position)), "0f 03 ac02"),
+            (.check(.keys([try Self.name()], next: position)), "0f 04 01 0162016b 01 ac02"),
+            (.askBacklog(tag: 2), "10 02"),
+            (.backlog(tag: 2, LinkBacklog(lagMilliseconds: 3, uncompared: 4, sentBytes: 5)), "11 02 03 04 05"),
         ]
-        for (message, payload, older) in messages {
+        for (message, payload) in messages {
             try self.expect(.peer(.region(message)), kind: 0x3F, payload)
-            #expect(PeerMessage.region(message).downgraded(to: .keyOperations) == older.map(PeerMessage.region))
-            #expect(PeerMessage.region(message).downgraded(to: .clusterIdentity) == .region(message))
         }
     }
 
-    @Test func messagesAboutReplaysHaveTheirBytesAndAnOlderForm() throws {
+    @Test func messagesAboutReplaysHaveTheirBytes() throws {
         let records = [NamedRecord(name: try Self.name(), record: ByteBuffer(string: "r"))]
         let unmerged = [Unmerged(place: 3, behind: nil)]
         let gap = JournalGap(place: 3, context: VersionVector([Dot(node: Self.node, counter: 300)]))
-        let messages: [(RegionMessage, String, older: RegionMessage)] = [
-            (.changes(tag: 2, records, exact: []), "12 02 01 0162016b 0172 00", .records(tag: 2, records)),
-            (.changes(tag: 2, records, exact: [0]), "12 02 01 0162016b 0172 01 00", .records(tag: 2, records)),
-            (
-                .mergedWithGaps(tag: 2, but: unmerged, [gap]), "13 02 01 0300 01 03 01 \(Self.nodeBytes) ac02",
-                .merged(tag: 2, but: unmerged)
-            ),
+        let messages: [(RegionMessage, String)] = [
+            (.changes(tag: 2, records, exact: [0]), "12 02 01 0162016b 0172 01 00"),
+            (.mergedWithGaps(tag: 2, but: unmerged, [gap]), "13 02 01 0300 01 03 01 \(Self.nodeBytes) ac02"),
         ]
-        for (message, payload, older) in messages {
+        for (message, payload) in messages {
             try self.expect(.peer(.region(message)), kind: 0x3F, payload)
-            #expect(PeerMessage.region(message).downgraded(to: .segments) == nil)
-            #expect(PeerMessage.region(message).downgraded(to: .regions) == .region(older))
-            #expect(PeerMessage.region(message).downgraded(to: .largeValues) == .region(older))
-            #expect(PeerMessage.region(message).downgraded(to: .regionReplay) == .region(message))
         }
     }
 
-    @Test func firstFillsHaveTheirBytesAndReachNoOlderPeer() throws {
+    @Test func firstFillsHaveTheirBytes() throws {
         let message = RegionMessage.fills([
             FirstFill(source: 7, stage: .running), FirstFill(source: 8, stage: .runningFromEmpty),
             FirstFill(source: 300, stage: .finished),
         ])
         try self.expect(.peer(.region(message)), kind: 0x3F, "14 03 0701 0802 ac0203")
-        #expect(PeerMessage.region(message).downgraded(to: FormatVersion(rawValue: 22)) == nil)
-        #expect(PeerMessage.region(message).downgraded(to: .regionReplay) == .region(message))
     }
 
     @Test(arguments: zip(RemovalCause.allCases, ["01", "02", "03", "04"]))
@@ -163,12 +150,10 @@ struct RegionFormatTests {
         #expect([linked.merged(with: removed), removed.merged(with: linked)] == [removed, removed])
     }
 
-    @Test func aForcedChangeHasItsBytesAndNeedsANewNode() throws {
+    @Test func aForcedChangeHasItsBytes() throws {
         let change = RegionChange(region: "us", seeds: [], isForced: true)
         #expect(change.fieldBytes == ByteBuffer(bytes: Self.bytes("027573 00 01")))
         #expect(try RegionChange(fieldBytes: change.fieldBytes) == change)
-        #expect(change.request.formatNeeded?.format == .clusterIdentity)
-        #expect(RegionChange(region: "us", seeds: []).request.formatNeeded?.format == .regions)
     }
 
     @Test func theHandshakeHasItsBytes() throws {
@@ -177,18 +162,13 @@ struct RegionFormatTests {
         try self.expect(.helloReply(welcome), kind: 2, "03 0010 0163 \(Self.nodeBytes) 026575")
     }
 
-    @Test func aHomeHasItsBytesAndReachesNoOlderClient() throws {
+    @Test func aHomeHasItsBytes() throws {
         let bucket = try Self.bucket()
         try self.expect(bucket, Self.bucketBytes)
         let set = ClientRequest.admin(.bucketSet(bucket.name, [.home(BucketHome("eu")), .home(nil)]))
         try self.expect(
             .request(tag: 1, timeoutMilliseconds: 1_000, set), kind: 0x10,
             "0000000000000001 000003e8 08 0162 02 09 01 026575 00 09 00")
-        func report(_ one: BucketRecord) -> ClientResponse {
-            .buckets(BucketReport(replicas: 3, reads: 2, writes: 2, buckets: [one]))
-        }
-        #expect(report(bucket).downgraded(to: FormatVersion(rawValue: 16)) == report(bucket))
-        #expect(try report(bucket).downgraded(to: FormatVersion(rawValue: 15)) == report(Self.bucket(home: nil)))
     }
 
     @Test func inquiriesHaveTheirBytes() throws {
@@ -217,7 +197,7 @@ struct RegionFormatTests {
         ("no message of that kind", "7f"), ("an unknown cause of removal", "0e 00 07 05"),
         ("an unknown cause in a record", "03 00 01 07 026575 05 00 00 00"), ("no check of that kind", "0f 05"),
         ("a position beyond the ring", "0f 03 8080808080808010"), ("a flag that is none", "02 00 02 07"),
-        ("an unknown stage of a first fill", "14 01 07 04"), ("a forged count", "07 01 ffffffff0f"),
+        ("an unknown stage of a first fill", "14 01 07 04"), ("a forged count", "12 01 ffffffff0f"),
         ("a region in capitals", "03 00 01 07 024555 00 00 00 00"),
         ("nine seeds", "03 00 01 07 026575 00 09 000000000000000000 00 00"),
     ])

@@ -49,13 +49,4 @@ struct RestoreFormatTests {
         try FrameEncoder.encode(Self.put(value, skipsClientLimits: true), tag: 1, timeoutMilliseconds: 1, into: &bytes)
         #expect(Self.read(bytes).frames.count == 1)
     }
-
-    @Test func anOlderPeerIsSentAnOrdinaryPut() throws {
-        func forward(skips: Bool) throws -> PeerMessage {
-            .forward(tag: 1, timeoutMilliseconds: 1, try Self.put(ByteBuffer(), skipsClientLimits: skips))
-        }
-        #expect(try forward(skips: true).downgraded(to: FormatVersion(rawValue: 17)) == forward(skips: true))
-        #expect(try forward(skips: true).downgraded(to: FormatVersion(rawValue: 16)) == forward(skips: false))
-        #expect(try forward(skips: true).downgraded(to: FormatVersion(rawValue: 2)) == forward(skips: false))
-    }
 }

@@ -64,14 +64,18 @@ import Testing
                 + "0000000000000001" + "01" + "0000000000000002" + "02")
     }
 
-    @Test func aCancellationFollowsTheMarksAndIsHiddenFromOlderPrograms() throws {
+    @Test func aCancellationFollowsTheMarks() throws {
         func number(_ last: UInt8) -> [UInt8] { [0, 0, 0, 0, 0, 0, 0, last] }
         var state = RingState(
             version: 7, base: [RingMember(node: Self.node(1))], next: nil, clusterID: ClusterID(rawValue: 5))
+        var uncancelable = state
+        uncancelable.propose([RingMember(node: Self.node(2))])
+        uncancelable.mark(Self.node(1), .knows)
         state.propose([RingMember(node: Self.node(2))], isCancelable: true)
         state.mark(Self.node(1), .knows)
         let head = [[3], number(5), [1, 7, 1], number(1), number(1), [1, 0]].flatMap { $0 }
         let change = [[1], number(2), number(2), [1, 0, 1], number(1), [1]].flatMap { $0 }
+        #expect(uncancelable.document == ByteBuffer(bytes: head + [1] + change))
         #expect(state.document == ByteBuffer(bytes: head + [2] + change))
         state.apply(.cancel(excusing: [Self.node(2)]), by: Self.node(1))
         state.apply(.markCanceled, by: Self.node(1))
@@ -80,10 +84,6 @@ import Testing
 
         let message = PeerMessage.ring(.state(state, wantsRest: false))
         #expect(try self.back(message) == message)
-        #expect(message.downgraded(to: .gaps) == nil)
-        guard case .ring(let report) = ClientResponse.ring(RingReport(state: state, waitsFor: [])).downgraded(to: .gaps)
-        else { throw CancellationError() }
-        #expect(report.state.document == ByteBuffer(bytes: head + [1] + change))
     }
 
     @Test func haveNInFrontOnceItIsChanged() throws {
@@ -93,11 +93,6 @@ import Testing
         #expect(state.document == ByteBuffer(bytes: [2, 1, 3] + rest))
         let message = PeerMessage.ring(.state(state, wantsRest: false))
         #expect(try self.back(message) == message)
-        #expect(
-            message.downgraded(to: FormatVersion(rawValue: 13)) == message
-                && message.downgraded(to: FormatVersion(rawValue: 12)) == nil)
-        let report = ClientResponse.ring(RingReport(state: state, waitsFor: []))
-        #expect(report.downgraded(to: FormatVersion(rawValue: 12)) == .ring(RingReport(state: old, waitsFor: [])))
         state.commit()
         #expect(state.document.readableBytesView.starts(with: [2, 3, 3, 8]))
         var request = ByteWriter()

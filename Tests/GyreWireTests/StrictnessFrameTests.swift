@@ -16,7 +16,7 @@ import Testing
         #expect(try decoder.next() == frame)
     }
 
-    @Test func messagesHaveTheirGoldenBytesAndAreNotSentToOlderPeers() throws {
+    @Test func messagesHaveTheirGoldenBytes() throws {
         let records = [
             StrictnessRecord(name: .redisSetting, counter: 3),
             StrictnessRecord(name: .bucket(try BucketName(ByteBuffer(string: "b"))), counter: 5),
@@ -27,22 +27,17 @@ import Testing
             .progress(SwitchProgress(candidates: [9], round: 7, stage: .delivered, mayHaveKeys: true)))
         try self.expect(
             .peer(progress), endsWith: [[2], [0, 0, 0, 0, 0, 0, 0, 7], [2, 1, 1], [0, 0, 0, 0, 0, 0, 0, 9]])
-        for message in [table, progress] {
-            #expect(message.downgraded(to: .clusterIdentity) == nil)
-            #expect(message.downgraded(to: .ballots) == message)
-        }
     }
 
-    @Test func aBucketReportEndsWithItsStrictnessExceptForOlderClients() throws {
+    @Test func aBucketReportEndsWithItsStrictness() throws {
         let record = BucketRecord(
             name: try BucketName(ByteBuffer(string: "b")), properties: BucketProperties(),
             version: BucketVersion(counter: 1, node: NodeID(rawValue: 4)))
-        let old = BucketReport(replicas: 3, reads: 2, writes: 2, buckets: [record])
-        var report = old
+        let plain = BucketReport(replicas: 3, reads: 2, writes: 2, buckets: [record])
+        var report = plain
         report.strictness = [BucketStrictness(isSloppy: false, guarantee: .awaitsRepair)]
         try self.expect(.response(tag: 1, .buckets(report)), endsWith: [[4, 0], [0, 9]])
-        try self.expect(.response(tag: 1, .buckets(old)), endsWith: [[0, 0, 4, 0]])
-        #expect(ClientResponse.buckets(report).downgraded(to: .clusterIdentity) == .buckets(old))
+        try self.expect(.response(tag: 1, .buckets(plain)), endsWith: [[0, 0, 4, 0]])
     }
 
     @Test(arguments: UInt64(0)..<7)

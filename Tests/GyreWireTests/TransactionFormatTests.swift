@@ -47,7 +47,7 @@ struct TransactionFormatTests {
             + [(.tombstones(.finish(round: 7, marks: marks)), "08 \(seven) 01 \(Self.idBytes)")]
     }
 
-    @Test func messagesHaveTheirBytesAndReachNoOlderPeer() throws {
+    @Test func messagesHaveTheirBytes() throws {
         #expect(FrameKind.transaction.rawValue == 0x3E)
         for (message, payload) in try Self.messages() {
             var (bytes, decoder) = (ByteBuffer(), FrameDecoder(handshakeDone: true))
@@ -55,13 +55,10 @@ struct TransactionFormatTests {
             #expect(Self.hex(bytes.readableBytesView.dropFirst(16)) == payload.filter { $0 != " " })
             decoder.append(bytes)
             #expect(try decoder.next() == .peer(message))
-            #expect(
-                message.downgraded(to: FormatVersion(rawValue: 9))
-                    == (message.kind == .tombstones ? .tombstones(.finish(round: 7)) : nil))
         }
     }
 
-    @Test func votesHaveTheirBytesAndReachOnlyPeersWithFastCommits() throws {
+    @Test func votesHaveTheirBytes() throws {
         let read = VoteRequest.Read(position: 1, digest: 2, ballot: WriteBallot(number: 3, proposer: 4))
         let start = "12 0000000000000007 01 00000001 0000000000000002 0000000000000003 0000000000000004"
         let preparation = VoteRequest.Preparation(
@@ -83,7 +80,6 @@ struct TransactionFormatTests {
             var decoder = FrameDecoder(handshakeDone: true)
             decoder.append(bytes)
             #expect(try decoder.next() == .peer(message))
-            #expect(message.downgraded(to: .directMessages) == nil)
         }
     }
 

@@ -28,48 +28,29 @@ struct WriteKindFrameTests {
         #expect(try decoder.next() == .peer(self.forward(request)))
     }
 
-    @Test func anOlderNodeReceivesAPutWithoutItsCondition() throws {
+    @Test func aConditionalPutHasItsOwnKind() throws {
         var put = self.put
         put.ifUnchanged = true
         try self.check(.put(put), is: "26 \(Self.idAndName) 03 00 00 00 0000 0172")
-        let request = ClientRequest.put(put)
-        #expect(request.formatNeeded == nil && request.dependsOnFormat)
-        #expect(request.downgraded(to: .openPromises) == request)
-        #expect(request.downgraded(to: .tracking) == .put(self.put))
     }
 
-    @Test func anOlderNodeReceivesOnlyTheTTL() throws {
+    @Test func anExactExpiryPrecedesTheTTL() throws {
         let lifetime = "feffffffffffffffff01 7f 64"
-        var older = self.put
-        older.timeToLiveMilliseconds = 100
-        var put = older
+        var put = self.put
+        put.timeToLiveMilliseconds = 100
         put.exactExpiry = WallTime(milliseconds: 127)
         try self.check(.put(put), is: "\(Self.idAndName) 03 02 00 00 \(lifetime) 0000 0172")
 
-        let olderWrite = ClientCommit.Write(put.name, value: put.value, timeToLiveMilliseconds: 100)
-        var write = olderWrite
+        var write = ClientCommit.Write(put.name, value: put.value, timeToLiveMilliseconds: 100)
         write.exactExpiry = put.exactExpiry
         let commit = ClientRequest.admin(.transact(ClientCommit(reads: [], writes: [write])))
         try self.check(commit, is: "21 00 01 0162016b 01 01 \(lifetime) 0000 0172")
-
-        let olderCommit = ClientRequest.admin(.transact(ClientCommit(reads: [], writes: [olderWrite])))
-        for (request, expected) in [(.put(put), ClientRequest.put(older)), (commit, olderCommit)] {
-            #expect(request.dependsOnFormat)
-            #expect(request.downgraded(to: .exactExpiry) == request)
-            #expect(request.downgraded(to: .ringCancellation) == expected)
-            #expect(self.forward(request).downgraded(to: .ringCancellation) == self.forward(expected))
-        }
     }
 
-    @Test func anOlderOwnerReceivesAnOrdinaryWrite() throws {
+    @Test func delegableWritesHaveTheirOwnKinds() throws {
         let put = ClientRequest.put(self.put)
         let delete = ClientRequest.delete(DeleteRequest(id: self.put.id, name: self.put.name, seen: .blind))
         try self.check(put.delegable(true), is: "27 \(Self.idAndName) 03 00 00 00 0000 0172")
         try self.check(delete.delegable(true), is: "28 \(Self.idAndName) 03 00 00")
-        for request in [put, delete] {
-            let message = self.forward(request.delegable(true))
-            #expect(message.downgraded(to: .openPromises) == message)
-            #expect(message.downgraded(to: .tracking) == self.forward(request))
-        }
     }
 }

@@ -54,11 +54,11 @@ struct DataDirectoryTests {
         let id = ClusterID(rawValue: 0xAB)
         try self.open().note { $0.clusterID = id }
         let json = try String(contentsOfFile: self.path + "/identity.json", encoding: .utf8)
-        #expect(json.hasSuffix(#","cluster_id":"00000000000000ab"}"# + "\n"))
+        #expect(json.contains(#""cluster_id":"00000000000000ab""#))
         try FileManager.default.removeItem(atPath: self.path + "/store")
         let identity = try self.open().identity
         #expect(identity.clusterID == id)
-        #expect(identity.format == .clusterIdentity)
+        #expect(identity.format == .previous)
     }
 
     @Test func startsThatFailAfterALostStoreDoNotForgetWhosePlaceItIs() throws {
@@ -106,7 +106,7 @@ struct DataDirectoryTests {
         let before = try self.open().identity
         try FileManager.default.removeItem(atPath: self.path)
         let after = try self.open().identity
-        try Data(before.json.utf8).write(to: URL(fileURLWithPath: self.path + "/identity.json"))
+        try Data(before.json).write(to: URL(fileURLWithPath: self.path + "/identity.json"))
         let error = self.refusal { try self.open() }
         #expect(error == .store(.owner(found: after.node, expected: before.node)))
     }
@@ -117,19 +117,15 @@ struct DataDirectoryTests {
         #expect(error == .cluster(path: self.path, found: "shop", expected: "office"))
     }
 
-    @Test func onlyProgramsThatReadANewerFormatOpenIt() throws {
-        let newer = FormatVersion(rawValue: 900)
-        try self.open().note { $0.format = newer }
-        let error = DataDirectoryError.newerFormat(
-            path: self.path + "/identity.json", found: 900, newestKnown: .newest)
-        #expect(self.refusal { try self.open() } == error)
-        // Neither another note nor a start under another name makes it open to others again.
-        for name in ["n1", "renamed"] {
-            let directory = try openReleased(self.path, cluster: "shop", name: name, newest: newer)
-            #expect(directory.identity.format == newer)
-            try directory.note { $0.replaces = NodeID(rawValue: 8) }
-        }
-        #expect(self.refusal { try self.open() } == error)
+    @Test func aNewerFormatIsRefused() throws {
+        try self.open().note { $0.format = FormatVersion(rawValue: 900) }
+        #expect(self.refusal { try self.open() } == .newerFormat(path: self.path + "/identity.json", found: 900))
+    }
+
+    @Test func neitherANoteNorAnotherNameLowersTheFormat() throws {
+        try self.open().note { $0.format = .current }
+        for name in ["n1", "renamed"] { try self.open(name: name).note { $0.replaces = NodeID(rawValue: 8) } }
+        #expect(try self.open().identity.format == .current)
     }
 
     @Test func aFileInPlaceOfTheDirectoryIsRefused() throws {
@@ -160,8 +156,8 @@ struct DataDirectoryTests {
     func identitiesSurviveTheirJSON(_ text: String) throws {
         let identity = NodeIdentity(
             node: NodeID(rawValue: 7), cluster: text, name: text + "!", replaces: NodeID(rawValue: 8), isPending: true)
-        #expect(try NodeIdentity(json: Array(identity.json.utf8)) == identity)
-        let object = try JSONSerialization.jsonObject(with: Data(identity.json.utf8)) as? [String: Any]
+        #expect(try NodeIdentity(json: identity.json) == identity)
+        let object = try JSONSerialization.jsonObject(with: Data(identity.json)) as? [String: Any]
         #expect(object?["cluster"] as? String == text)
     }
 
@@ -170,8 +166,23 @@ struct DataDirectoryTests {
         var identity = try NodeIdentity(json: Array((older + "}").utf8))
         #expect(identity.numbers == nil)
         identity.numbers = RingNumbers(replicas: 3, partitions: 1_024)
-        #expect(identity.json == older + #","replicas":3,"partitions":1024}"# + "\n")
-        #expect(try NodeIdentity(json: Array(identity.json.utf8)) == identity)
+        let written =
+            #"{"cluster":"c","format_version":1,"name":"n","node":"00000000000000a1","partitions":1024,"replicas":3}"#
+        #expect(identity.json == Array((written + "\n").utf8))
+        #expect(try NodeIdentity(json: identity.json) == identity)
+    }
+
+    /// Releases before 0.27.0 raised `format_version` while the store had gaps, and kept the other in `base_format`.
+    @Test func anIdentityWithABaseFormatIsRead() throws {
+        let json =
+            #"{"format_version":27,"node":"00000000000000a1","cluster":"c","name":"n","replaces":"00000000000000a0","#
+            + #""pending":1,"replicas":3,"partitions":64,"cluster_id":"00000000000000ab","base_format":23}"#
+        var expected = NodeIdentity(
+            node: NodeID(rawValue: 0xA1), cluster: "c", name: "n", replaces: NodeID(rawValue: 0xA0), isPending: true)
+        expected.format = FormatVersion(rawValue: 27)
+        expected.numbers = RingNumbers(replicas: 3, partitions: 64)
+        expected.clusterID = ClusterID(rawValue: 0xAB)
+        #expect(try NodeIdentity(json: Array(json.utf8)) == expected)
     }
 
     @Test func escapesOfOtherWritersAreRead() throws {
@@ -195,7 +206,7 @@ struct DataDirectoryTests {
 
     @Test func randomBytesAreNoIdentityAndNoTrap() {
         var random = SeededRandom(seed: 11)
-        let good = Array(NodeIdentity(node: NodeID(rawValue: 7), cluster: "c\u{1}", name: "n").json.utf8)
+        let good = NodeIdentity(node: NodeID(rawValue: 7), cluster: "c\u{1}", name: "n").json
         for _ in 0..<5_000 {
             var bytes = good
             for _ in 0...random.below(4) {

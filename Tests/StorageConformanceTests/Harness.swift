@@ -33,19 +33,16 @@ final class TemporaryDirectory: Sendable {
 /// Opens a data directory that nobody uses any more.
 ///
 /// A process that another test starts shares the lock until it runs its own program, which may be after the last user has let go.
-func openReleased(
-    _ path: String, cluster: String, name: String, newest: FormatVersion = .newest
-) throws -> DataDirectory {
+func openReleased(_ path: String, cluster: String, name: String) throws -> DataDirectory {
     for _ in 0..<1_000 {
         do {
-            return try DataDirectory(
-                path: path, cluster: cluster, name: name, options: LevelDBOptions(), newest: newest)
+            return try DataDirectory(path: path, cluster: cluster, name: name, options: LevelDBOptions())
         } catch {
             guard case DataDirectoryError.locked = error else { throw error }
             usleep(10_000)
         }
     }
-    return try DataDirectory(path: path, cluster: cluster, name: name, options: LevelDBOptions(), newest: newest)
+    return try DataDirectory(path: path, cluster: cluster, name: name, options: LevelDBOptions())
 }
 
 /// One store of either kind, driven batch by batch; every batch is durable when its replies are returned.
@@ -66,10 +63,10 @@ final class Store {
         self.memory = MemoryEngine(hintBytesMax: hintBytesMax)
         var options = options
         options.hintBytesMax = hintBytesMax
-        if kind == .valueFiles { (options.keepsValueFiles, options.storeBytesMax) = (true, 0) }
-        if kind == .longWrites {
-            options.keepsValueFiles = true
-            options.shortBytesMax = 0
+        switch kind {
+        case .valueFiles: options.storeBytesMax = 0
+        case .longWrites: options.shortBytesMax = 0
+        case .memory, .levelDB: options.storeBytesMax = .max
         }
         self.options = options
         try self.reopen()

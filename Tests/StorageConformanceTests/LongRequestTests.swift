@@ -29,7 +29,6 @@ struct LongRequestTests {
     private func open() throws -> LevelDBEngine {
         try FileManager.default.createDirectory(atPath: self.directory.path, withIntermediateDirectories: true)
         var options = LevelDBOptions()
-        options.keepsValueFiles = true
         options.shortBytesMax = Self.shortBytesMax
         return try LevelDBEngine(path: self.directory.path + "/store", owner: Store.owner, options: options)
     }

@@ -16,7 +16,6 @@ struct PreparedMergeTests {
     private func open(_ name: String = "store") throws -> LevelDBEngine {
         try FileManager.default.createDirectory(atPath: self.directory.path, withIntermediateDirectories: true)
         var options = LevelDBOptions()
-        options.keepsValueFiles = true
         options.logStepBytes = 64 << 10
         return try LevelDBEngine(path: self.directory.path + "/" + name, owner: Store.owner, options: options)
     }

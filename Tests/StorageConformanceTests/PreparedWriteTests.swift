@@ -14,8 +14,7 @@ struct PreparedWriteTests {
 
     private func open() throws -> LevelDBEngine {
         try FileManager.default.createDirectory(atPath: self.directory.path, withIntermediateDirectories: true)
-        var options = LevelDBOptions()
-        options.keepsValueFiles = true
+        let options = LevelDBOptions()
         return try LevelDBEngine(path: self.directory.path + "/store", owner: Store.owner, options: options)
     }
 

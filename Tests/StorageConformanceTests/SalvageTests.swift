@@ -108,17 +108,20 @@ private final class LayeredDirectory {
         #expect(!directory.engine.recovered.hasEndings)
     }
 
-    @Test func aStoreWithGapsRefusesOlderPrograms() throws {
+    /// Early releases would take the lost records for absent ones, so they must not open the store once it changes.
+    @Test(arguments: [(22, 29), (29, 29), (30, 30)] as [(UInt16, UInt16)])
+    func aSalvageRaisesTheFormatOfAnUnmigratedStoreFirst(before: UInt16, after: UInt16) throws {
         let layered = try LayeredDirectory()
+        try layered.open().note { $0.format = FormatVersion(rawValue: before) }
+        #expect(try layered.open().identity.format.rawValue == before)
         try layered.damage(near: try Self.middleKey(remainder: 0), inTableWith: "value-1")
-        _ = try layered.open()
-        func openAsOlderProgram() throws -> DataDirectory {
-            try DataDirectory(
-                path: layered.path, cluster: "test", name: "n1", options: layered.options, newest: .openPromises)
+        let path = layered.path
+        layered.options.onSalvageStep = { step in
+            if step != .planned { #expect(DataDirectory.storedIdentity(in: path)?.format.rawValue == after, "\(step)") }
         }
-        #expect(throws: DataDirectoryError.self) { try openAsOlderProgram() }
-        try layered.open().note { $0.hasGaps = false }
-        #expect(try openAsOlderProgram().identity.format == .first)
+        let directory = try layered.open()
+        #expect(directory.engine.recovered.gaps.hasGaps)
+        #expect(DataDirectory.storedIdentity(in: layered.path)?.format.rawValue == after)
     }
 
     /// A copy of the directory stands for the disk after a power failure, because each step ends with a sync.
@@ -166,7 +169,7 @@ private final class LayeredDirectory {
     }
 }
 
-/// The frozen encodings of `FormatVersion.gaps`.
+/// The frozen encodings of gaps.
 @Suite struct GapFormatTests {
     private static func hexadecimal(_ bytes: ByteBuffer) -> String { bytes.hexDump(format: .compact) }
 

@@ -38,7 +38,7 @@ struct SpaceTests {
     func ofWhatWasDeletedIsGivenBackWithoutFurtherWrites(inFiles: Bool) throws {
         let count: UInt64 = 400
         do {
-            let engine = try self.open { $0.keepsValueFiles = inFiles }
+            let engine = try self.open { if !inFiles { $0.storeBytesMax = .max } }
             var writer = try CommitWriter(engine)
             try self.commit(try (1...count).map { try self.put($0, self.value) }, &writer)
             #expect(engine.figures.diskBytes > 38_000_000)
@@ -59,7 +59,7 @@ struct SpaceTests {
 
     @Test(arguments: [false, true])
     func liveBytesFollowEveryKindOfChange(inFiles: Bool) throws {
-        let engine = try self.open { ($0.keepsValueFiles, $0.storeBytesMax) = (inFiles, 100) }
+        let engine = try self.open { $0.storeBytesMax = inFiles ? 100 : .max }
         var writer = try CommitWriter(engine)
         var random = SeededRandom(seed: 3)
         let tag = StorageTag(rawValue: 1)

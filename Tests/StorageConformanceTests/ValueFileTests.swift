@@ -17,7 +17,6 @@ struct ValueFileTests {
     private func open(_ change: (inout LevelDBOptions) -> Void = { _ in }) throws -> LevelDBEngine {
         try FileManager.default.createDirectory(atPath: self.directory.path, withIntermediateDirectories: true)
         var options = LevelDBOptions()
-        options.keepsValueFiles = true
         change(&options)
         return try LevelDBEngine(path: self.path, owner: Store.owner, options: options)
     }
@@ -144,7 +143,7 @@ struct ValueFileTests {
         // What an older program has written stays where it is until it is replaced.
         let lives: [Range<UInt64>] = [0..<40, 20..<60, 50..<90, 0..<10]
         for (life, numbers) in lives.enumerated() {
-            let engine = try self.open { $0.keepsValueFiles = life > 0 }
+            let engine = try self.open { if life == 0 { $0.storeBytesMax = .max } }
             #expect(try self.count(engine, values) == values.count, "life \(life)")
             var writer = try CommitWriter(engine)
             values.merge(try self.put(numbers, &writer, counter: &counter)) { $1 }

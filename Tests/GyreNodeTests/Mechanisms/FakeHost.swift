@@ -37,11 +37,8 @@ struct FakeHost: NodeContext {
     private var work: [DiskWork] = []
     private var requests: [StorageRequest] = []
 
-    init(format: FormatVersion? = nil) throws {
-        var records = try (0..<3).map(TestCluster.record)
-        if let format {
-            for index in records.indices { records[index].note(format: format, disk: .first) }
-        }
+    init() throws {
+        let records = try (0..<3).map(TestCluster.record)
         var options = NodeOptions(quorum: try Quorum(replicas: 3, reads: 2, writes: 2, given: .all), cluster: "test")
         options.partitionCount = 16
         options.exchange.hasRounds = false

@@ -34,7 +34,7 @@ extension FakeHost: GapHost {
     private let record = FakeHost.record("lost")
 
     init() throws {
-        self.host = try FakeHost(format: .gaps)
+        self.host = try FakeHost()
         self.name = try FakeHost.name("k")
     }
 

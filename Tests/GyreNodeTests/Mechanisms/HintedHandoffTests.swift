@@ -18,7 +18,6 @@ extension FakeHost: HandoffHost {
     func allOwners(of token: Token) -> [NodeID] { [self.me] + self.peers }
     func sequencesOfPuts(from client: UInt64) -> Set<UInt64> { [] }
     func drawTemporaryAuthor() -> NodeID { NodeID(rawValue: 100 + UInt64(self.sent.count)) }
-    func adoptFormat(of record: ByteBuffer) {}
     func noteHintStored() {}
     func mergeHint(_ record: ByteBuffer, of name: ObjectName, delivery: UInt64) {}
     func writeNothing(to name: ObjectName, as id: RequestID) {}

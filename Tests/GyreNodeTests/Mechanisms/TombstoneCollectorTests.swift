@@ -16,7 +16,6 @@ extension FakeHost: TombstoneHost {
     var diskWorkTags: [UInt64] { [] }
     var canSendToOtherRegions: Bool { false }
 
-    func allMembersRead(_ format: FormatVersion) -> Bool { true }
     func isRemote(_ node: NodeID) -> Bool { false }
     func canTell(_ node: NodeID) -> Bool { true }
     func offer(_ entry: ListedObject) -> RoundEntry? { nil }
@@ -50,7 +49,7 @@ extension FakeHost: TombstoneHost {
 
     @Test func theMarkerWaitsForEarlierOperationsAndForHints() throws {
         self.host.tagsHoldingRecords = [5]
-        self.receive(.finish(round: 1))
+        self.receive(.finish(round: 1, marks: []))
         #expect(try self.tick() == [])
         // An operation that began later is not waited for.
         self.host.tagsHoldingRecords = [6]
@@ -62,7 +61,7 @@ extension FakeHost: TombstoneHost {
 
     @Test(arguments: [false, true])
     func aMemberConfirmsAfterAllMarkersUnlessItHasStoredAHint(storesHint: Bool) throws {
-        self.receive(.finish(round: 1))
+        self.receive(.finish(round: 1, marks: []))
         self.receive(self.marker)
         #expect(try self.tick() == [self.marker, self.marker])
         if storesHint { self.collector.noteHintStored() }

@@ -8,8 +8,8 @@ extension RedisCluster {
     /// More than the nine nodes up to which a cluster broadcasts.
     static let largeNodes = 0..<12
 
-    static func large(format: FormatVersion = .newest, spares: Int = 0, seed: UInt64 = 1) throws -> RedisCluster {
-        try RedisCluster(nodes: Self.largeNodes.count, format: format, spares: spares, seed: seed)
+    static func large(spares: Int = 0, seed: UInt64 = 1) throws -> RedisCluster {
+        try RedisCluster(nodes: Self.largeNodes.count, spares: spares, seed: seed)
     }
 
     /// What a connection has received when it has `count` replies or messages, or when `span` has passed.

@@ -34,7 +34,7 @@ struct WorkerPoolTests {
 
     /// An owner that has just started may be connected to other nodes before it is connected to the other owners.
     @Test func anOwnerThatStartsCausesNoErrors() throws {
-        let cluster = try RedisCluster(nodes: RedisCluster.largeNodes.count, format: .newest, isStrict: true)
+        let cluster = try RedisCluster(nodes: RedisCluster.largeNodes.count, isStrict: true)
         let keys = try cluster.keys(3, ownedLike: "jobs")
         let owners = cluster.owners(of: try name("jobs"))
         let nodes = try cluster.nonOwners(of: "jobs")

@@ -98,16 +98,16 @@ struct MergeRuleTests {
         try converse("wait 30000\nLRANGE q 0 -1 | GET s | GET n -> *1 $2 j3 $-1 $1 1", in: cluster)
     }
 
-    @Test("let a SET end what its coordinator had missed", arguments: [(true, true), (true, false), (false, false)])
-    func staleCoordinator(isUpgraded: Bool, isStrict: Bool) throws {
-        let cluster = try RedisCluster(nodes: 3, isUpgraded: isUpgraded)
-        if isUpgraded, !isStrict {
+    @Test("let a SET end what its coordinator had missed", arguments: [true, false])
+    func staleCoordinator(isStrict: Bool) throws {
+        let cluster = try RedisCluster(nodes: 3)
+        if !isStrict {
             _ = try cluster.ask(.admin(.bucketSet(BucketName(ByteBuffer(string: "redis")), [.writes(.one)])))
             try cluster.wait(.seconds(1))
         }
         try cluster.kill(2)
         // With W = 1, a lock needs every owner that has not been declared down.
-        if isUpgraded, !isStrict { try cluster.wait(.seconds(10)) }
+        if !isStrict { try cluster.wait(.seconds(10)) }
         try converse("SET k v1\nINCRBY n 50\nwait 100", in: cluster)
         // The hints are on node 0.
         try cluster.kill(0)
@@ -118,7 +118,7 @@ struct MergeRuleTests {
             try cluster.wait(.milliseconds(20))
         }
         try converse(
-            "SET k v2 PX 300 | SET n 0\nwait 1000\nGET k | GET n -> " + (isUpgraded ? "$-1 $1 0" : "$2 v1 $2 50"),
+            "SET k v2 PX 300 | SET n 0\nwait 1000\nGET k | GET n -> $-1 $1 0",
             in: cluster, on: client)
     }
 

@@ -195,7 +195,7 @@ struct PipelineGroupTests {
             RPUSH empty e
             wait 500
             LLEN empty -> :1
-            """, in: cluster, on: cluster.connect(1))
+            """, in: cluster, on: cluster.connect(mode.runningCount - 1))
         #expect(connection.client.outliving == 0 && connection.client.pendingCount == 0)
         #expect(cluster.memory(of: 0) < 1_024)
     }

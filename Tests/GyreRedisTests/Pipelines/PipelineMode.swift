@@ -6,14 +6,17 @@ import GyreSimulator
 enum PipelineMode: CaseIterable {
     case strict
     case available
-    /// The nodes run a version that cannot commit several keys atomically.
+    /// Available mode after keys have lost a majority of their owners, so that they cannot be committed atomically.
     case notAtomic
 
-    func cluster(nodes: Int = 5) throws -> RedisCluster {
+    /// The number of running nodes in `cluster()`.
+    var runningCount: Int { self == .notAtomic ? 1 : 5 }
+
+    func cluster() throws -> RedisCluster {
         switch self {
-        case .strict: try RedisCluster.strict(nodes: nodes)
-        case .available: try RedisCluster(nodes: nodes)
-        case .notAtomic: try RedisCluster(nodes: nodes, isUpgraded: false)
+        case .strict: try RedisCluster.strict(nodes: self.runningCount)
+        case .available: try RedisCluster(nodes: self.runningCount)
+        case .notAtomic: try RedisCluster.loneSurvivor()
         }
     }
 }

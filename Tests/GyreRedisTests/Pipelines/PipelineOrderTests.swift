@@ -18,10 +18,11 @@ private final class UnevenCluster {
     private var keyCount = 0
 
     init(_ mode: PipelineMode) throws {
-        let cluster = try mode.cluster(nodes: 8)
+        let cluster = try mode == .strict ? RedisCluster.strict(nodes: 8) : RedisCluster(nodes: 8)
         let lists = try (0..<100).map { cluster.owners(of: try name("sample\($0)")) }
         let pairs = lists.flatMap { slow in lists.filter(Set(slow).isDisjoint).map { (slow: slow, fast: $0) } }
         let pair = try #require(pairs.first)
+        if mode == .notAtomic { try cluster.lose(Array(pair.slow.dropFirst())) }
         self.cluster = cluster
         self.slowOwners = pair.slow
         self.fastOwners = pair.fast

@@ -42,8 +42,8 @@ struct RandomPipelineTests {
         for seed in 0..<TestSize.choose(short: 8, long: 300) as Range<UInt64> {
             var random = SeededRandom(seed: seed)
             let commands = Self.draw(&random)
-            let connection = cluster.connect(Int(seed % 5))
-            let inspector = cluster.connect(Int((seed + 1) % 5))
+            let connection = cluster.connect(Int(seed) % mode.runningCount)
+            let inspector = cluster.connect(Int(seed + 1) % mode.runningCount)
             cluster.splitWork(seed % 4 == 3)
 
             // Each run has its own keys. Their names have the same length, because some replies contain them.

@@ -88,12 +88,12 @@ struct FirstFillTests {
     }
 
     @Test func anUpgradeBeginsNoFill() throws {
-        let regions = try LinkedRegions(nodes: [1, 1], format: FormatVersion(rawValue: 22))
+        let regions = try LinkedRegions(nodes: [1, 1], format: .previous)
         try self.writeKeys(in: regions)
         try #require(try regions.add(1) == self.passed)
         try regions.settle()
         for cluster in regions.clusters {
-            try cluster.restart(format: .newest)
+            try cluster.restart(format: .current)
             try regions.wait(.seconds(5)) {
                 !self.filling(0, of: regions).isEmpty || !self.filling(1, of: regions).isEmpty
             }

@@ -90,13 +90,4 @@ struct FirstLinkTests {
         // This is too short for a new check.
         #expect(try regions.ask(request, in: 0, timeout: .milliseconds(300)) == .inquired(ByteBuffer()))
     }
-
-    @Test(arguments: [0, 1])
-    func noLinkIsMadeWithAProgramThatCannotCheck(upgraded: Int) throws {
-        let regions = try LinkedRegions(nodes: [1, 1], format: .keyOperations)
-        try regions.clusters[upgraded].restart(format: .newest)
-        try regions.wait(.seconds(1))
-        let advice = "upgrade region " + (upgraded == 0 ? "us" : "eu")
-        #expect(try regions.add(1).refusal?.contains(advice) == true)
-    }
 }

@@ -99,20 +99,6 @@ struct HomeTests {
         #expect(try regions.ask(["SET k v"], in: 0) == "+OK")
     }
 
-    @Test func regionsOfAnOlderFormatKeepOneOfTwoRecords() throws {
-        let regions = try LinkedRegions(nodes: [1, 1], format: .largeValues)
-        try #require(try regions.add(1).refusal == nil)
-        try regions.settle()
-        try regions.sever(0)
-        try regions.set(.writes(.all), in: 1)
-        try regions.set(.timeToLive(60_000), in: 0)
-        try regions.set(.timeToLive(90_000), in: 0)
-        try regions.settle()
-        var expected = BucketProperties()
-        expected.timeToLiveMilliseconds = 90_000
-        #expect(try regions.records().map(\.properties) == [expected, expected])
-    }
-
     @Test func aRefusalNamesTheBucketAndItsHome() throws {
         let regions = try Self.withHome([1, 3])
         let refusal = "-READONLY bucket 'redis' is read-only in this region: its home region"

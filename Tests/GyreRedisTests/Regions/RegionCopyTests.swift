@@ -141,17 +141,4 @@ struct RegionCopyTests {
         try regions.restart(1, of: 1, hasLinksOff: false)
         try regions.settle()
     }
-
-    @Test func anOlderCopyIsRefusedWithoutDisplacingItsOriginal() throws {
-        let regions = try LinkedRegions(nodes: [1, 1], format: .keyOperations)
-        try regions.add(1)
-        try regions.settle()
-        regions.clusters[1].copyDisks()
-        let copy = try regions.startCopy(of: 1)
-        try regions.wait(.seconds(1))
-        #expect(try regions.ask(["SET a copy"], in: copy) == "+OK")
-        try regions.ask(["SET b original"], in: 1)
-        try regions.wait(.seconds(5))
-        #expect(try regions.ask(["GET a", "GET b"], in: 0) == "$-1 $8 original")
-    }
 }

@@ -29,17 +29,21 @@ struct RegionTests {
         }
     }
 
-    @Test func aLaterFormatIsNotUsedUntilAllRegionsReadIt() throws {
-        let (regions, later) = (try LinkedRegions.linked([1, 1, 1]), FormatVersion(rawValue: 900))
+    @Test func theCurrentFormatIsNotAdoptedUntilAllRegionsReadIt() throws {
+        let regions = try LinkedRegions(nodes: [1, 1, 1], format: .previous)
+        for region in 1...2 {
+            try #require(try regions.add(region).refusal == nil)
+            try regions.settle()
+        }
         for (region, cluster) in regions.clusters.enumerated() {
-            #expect(!regions.clusters[0].regionsRead(later))
-            try cluster.restart(format: later)
+            #expect(!regions.clusters.contains { $0.hasAdoptedCurrent })
+            try cluster.restart(format: .current)
             try regions.wait(.seconds(4))
             try regions.ask(["INCR n"], in: region)
             try regions.settle()
             try regions.expect(["GET n"], "$1 \(region + 1)")
         }
-        #expect(regions.clusters.allSatisfy { $0.regionsRead(later) })
+        #expect(regions.clusters.allSatisfy { $0.hasAdoptedCurrent })
     }
 
     @Test func aLogThatRunsOverLosesNoWriteAndTellsItsReader() throws {

@@ -59,7 +59,7 @@ struct RandomTrackingTests {
         private var deadNode: Int?
 
         init(seed: UInt64) throws {
-            self.cluster = try RedisCluster(nodes: 5, format: .newest, isStrict: seed % 2 == 0, seed: seed)
+            self.cluster = try RedisCluster(nodes: 5, isStrict: seed % 2 == 0, seed: seed)
             self.random = SeededRandom(seed: seed)
             for node in Self.trackingNodes {
                 for mode in node == 0 ? ["", "BCAST"] : ["OPTOUT NOLOOP", "BCAST NOLOOP"] {

@@ -14,7 +14,7 @@ struct TrackingClusterTests {
         let others: [Int]
 
         init(isStrict: Bool = false) throws {
-            self.cluster = try RedisCluster(nodes: 5, format: .newest, spares: 1, isStrict: isStrict)
+            self.cluster = try RedisCluster(nodes: 5, spares: 1, isStrict: isStrict)
             let owners = self.cluster.owners(of: try name("k"))
             self.owners = owners
             self.others = (0..<5).filter { !owners.contains($0) }
@@ -195,23 +195,6 @@ struct TrackingClusterTests {
         #expect(try cluster.messages(on: client, after: 5_000) == "")
         try cluster.write("SET k v", at: fixture.others[1])
         #expect(client.take() == invalidation("k"))
-    }
-
-    @Test func anOlderNodeRefusesTrackingAndEmptiesCaches() throws {
-        let cluster = try RedisCluster(nodes: 3, format: .tracking)
-        let client = try cluster.track()
-        try cluster.kill(2)
-        try cluster.start(2, format: .backupCuts)
-        try cluster.pass(.seconds(5))
-        _ = client.take()
-        let refusal = try cluster.ask(cluster.connect(), ["CLIENT TRACKING ON"])
-        #expect(refusal.hasPrefix("-ERR a node runs an older version"))
-        #expect(try cluster.messages(on: client, after: 1_100).hasPrefix(invalidationOfAll))
-        try cluster.kill(2)
-        try cluster.start(2, format: .tracking)
-        _ = try cluster.messages(on: client, after: 5_000)
-        #expect(try cluster.messages(on: client, after: 3_000) == "")
-        _ = try cluster.track(at: 1)
     }
 
     @Test func reportsGoOnlyToNodesThatTrack() throws {

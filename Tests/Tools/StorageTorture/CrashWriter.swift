@@ -17,7 +17,7 @@ enum CrashWriter {
     static func run(directory: String, first: UInt64) throws {
         var options = LevelDBOptions()
         // Half of the records lie in files of their own.
-        (options.keepsValueFiles, options.storeBytesMax) = (true, 1_500)
+        options.storeBytesMax = 1_500
         options.shortBytesMax = 2 * StorageRequest.largeBytes
         let data = try DataDirectory(path: directory, cluster: "torture", name: "t", options: options)
         let acknowledged = Atomic<UInt64>(0)

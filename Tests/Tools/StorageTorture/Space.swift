@@ -11,8 +11,7 @@ enum Space {
     static func run(directory: String, mebibytes: Int) throws {
         for valueBytes in [100_000, 100] {
             let path = directory + "/space-\(valueBytes)"
-            var options = LevelDBOptions()
-            options.keepsValueFiles = true
+            let options = LevelDBOptions()
             let engine = try LevelDBEngine(path: path, owner: Objects.node, options: options)
             try Run(engine).run(count: UInt64((mebibytes << 20) / valueBytes), valueBytes: valueBytes)
         }

@@ -242,6 +242,14 @@ package final class RedisCluster {
     /// Sets how long nodes keep their change log after a reader's request. It applies to nodes that start later.
     package func keepLogs(for span: TimeSpan) { self.world.plan.regions.watchSpan = span }
 
+    /// Sets the size limits of collections. They apply to nodes that start later.
+    package func limitCollections(to limits: CollectionLimits) { self.world.plan.collectionLimits = limits }
+
+    /// Whether any running node has adopted the current format.
+    package var hasAdoptedCurrent: Bool {
+        self.world.members.contains { $0.incarnation?.node.diskFormat == .current }
+    }
+
     /// Moves the wall clocks of all nodes by `span`.
     package func moveClocks(by span: TimeSpan) {
         for node in self.world.nodes { node.wallOffset += span.wholeMilliseconds }

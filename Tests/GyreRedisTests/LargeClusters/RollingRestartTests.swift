@@ -2,9 +2,8 @@ import GyreBase
 import GyreSimulator
 import Testing
 
-/// Nodes of format 20 broadcast, and nodes of format 21 send directly once they have no older peer.
-@Suite("Subscribers and blocked clients during a rolling upgrade")
-struct RollingUpgradeTests {
+@Suite("Subscribers and blocked clients during a rolling restart")
+struct RollingRestartTests {
     private let cluster: RedisCluster
     /// One list for each node. They have the same owners, so that only three restarts delay locks.
     private let keys: [String]
@@ -12,7 +11,7 @@ struct RollingUpgradeTests {
     private var workers: [SimConnection] = []
 
     init() throws {
-        self.cluster = try .large(format: .ballots)
+        self.cluster = try .large()
         self.keys = try self.cluster.keys(RedisCluster.largeNodes.count, ownedLike: "jobs")
         for node in RedisCluster.largeNodes {
             self.subscribers.append(try self.subscribe(at: node))
@@ -29,21 +28,11 @@ struct RollingUpgradeTests {
         let order = [owners[0]] + others[..<4] + [owners[1]] + others[4..<8] + [owners[2], others[8]]
         for (step, node) in order.enumerated() {
             if owners.dropFirst().contains(node) { try self.cluster.pass(.seconds(3)) }
-            try self.restart(node, format: .directMessages)
+            try self.restart(node)
             // Most workers keep waiting through several restarts, and all of them through the last one.
             try self.expectJobs(for: step + 1 < order.count ? [node, order[step + 1], order[step / 2]] : order)
         }
-        try self.restart(others[0], format: .ballots)
-        try self.expectJobs(for: order, pushedAt: others[0])
-
-        // A node without a link to the only older node stops broadcasting, whereas the others continue.
-        self.cluster.dropMessages(from: others[1], to: others[0], true)
-        try self.cluster.closeLink(others[1], others[0])
-        try self.cluster.pass(.milliseconds(20))
-        try self.expectJobs(for: Array(others[2..<5]), pushedAt: others[1])
-        self.cluster.dropMessages(from: others[1], to: others[0], false)
-
-        try self.restart(others[0], format: .directMessages)
+        try self.restart(others[0])
         try self.expectJobs(for: order, pushedAt: others[0])
     }
 
@@ -53,9 +42,9 @@ struct RollingUpgradeTests {
         return subscriber
     }
 
-    private mutating func restart(_ node: Int, format: FormatVersion) throws {
+    private mutating func restart(_ node: Int) throws {
         try self.cluster.kill(node)
-        try self.cluster.start(node, format: format)
+        try self.cluster.start(node)
         try self.cluster.awaitLinks(of: node)
         self.subscribers[node] = try self.subscribe(at: node)
         try self.cluster.expectDelivery(to: self.subscribers) { "PUBLISH news \($0)" }
