@@ -1,12 +1,14 @@
-"""Records the data directory of a killed node of an earlier version, for integration/upgrade/test_old_data_directories.py.
+"""Records the data directories of killed nodes of an earlier version, for the tests in integration/upgrade.
 
 usage, in Tests: python3 -m upgrade.record_stores NAME OLD_BINARY
 
-This replaces NAME.tar.xz. The function of the same name says which version made the present recording.
+This replaces NAME.tar.xz. For a release, NAME is `release-` followed by an element of RELEASES in integration/upgrade/releases.py.
+Otherwise the function of the same name says which version made the present recording.
 """
 
 import base64
 import contextlib
+import functools
 import json
 import shutil
 import subprocess
@@ -15,8 +17,12 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 
 from harness import Launcher, is_error, served, until
+from harness.faults import Faults
+from integration.upgrade import releases
+from integration.upgrade.histories import write_histories
 from integration.upgrade.stores import (
     BOARD_MEMBERS,
+    LEDGER_TRANSACTION,
     RECORDINGS,
     YEAR_2100,
     add_to_ledger,
@@ -27,6 +33,7 @@ from integration.upgrade.stores import (
     extract,
     grow_values,
     job,
+    member_status,
     push_jobs,
     serve,
     serve_without_peers,
@@ -107,15 +114,27 @@ def format20(node):
     write_every_type(node.client())
 
 
-def three_nodes(cluster):
+def three_nodes(cluster, **options):
     """This needs root. The nodes listen on port 9, so that nothing answers when a recorded node later looks for its peers."""
     hosts = ["127.0.0.11", "127.0.0.12", "127.0.0.13"]
-    nodes = cluster(0, partitions=8, seed=[f"{host}:9" for host in hosts])
+    nodes = cluster(0, partitions=8, seed=[f"{host}:9" for host in hosts], **options)
     for host in hosts:
         nodes.add(host=host, start=False).ports["listen"] = 9
     nodes.start(wait=False)
     until(lambda: nodes[0].json("status", "--timeout=10s")["healthy"], "the cluster is healthy")
     return nodes
+
+
+def has_open_transaction(cluster, node):
+    """Whether the directory of a killed node has a prepared transaction."""
+    copy = shutil.copytree(node.data, cluster.directory / "copy", ignore=shutil.ignore_patterns("*.sock"))
+    alone = serve(cluster, copy, name=node.name, replicas=None)
+    # Metrics are sampled once a second.
+    time.sleep(1.5)
+    is_open = alone.metric("gyre_transactions_open") > 0
+    alone.kill()
+    shutil.rmtree(copy)
+    return is_open
 
 
 def format21(cluster):
@@ -125,16 +144,6 @@ def format21(cluster):
         with contextlib.suppress(ConnectionError):
             while True:
                 add_to_ledger(client)
-
-    def has_open_transaction(node):
-        copy = shutil.copytree(node.data, cluster.directory / "copy", ignore=shutil.ignore_patterns("*.sock"))
-        alone = serve(cluster, copy, name=node.name, replicas=None)
-        # Metrics are sampled once a second.
-        time.sleep(1.5)
-        is_open = alone.metric("gyre_transactions_open") > 0
-        alone.kill()
-        shutil.rmtree(copy)
-        return is_open
 
     nodes = three_nodes(cluster)
     wait_for_ballots(nodes[0])
@@ -149,7 +158,7 @@ def format21(cluster):
             for node in nodes:
                 node.pause()
             nodes.kill()
-        if all(map(has_open_transaction, nodes)):
+        if all(has_open_transaction(cluster, node) for node in nodes):
             return pack(nodes, "format21")
         nodes.start()
 
@@ -236,6 +245,71 @@ def format27(cluster):
     pack(nodes, "format27")
 
 
+def release(cluster, name):
+    """Three nodes with everything that the release can store, and a backup of them. n1 and n2 have hints for n3.
+
+    From 0.26.0 on, the nodes are killed while n4 is joining and a transaction is prepared on n1 and n2.
+    """
+    is_interrupted = releases.is_at_least(name, "0.26.0")
+    nodes = three_nodes(cluster, strict_redis="on" if is_interrupted else None)
+    n1, n2, n3 = nodes
+    if releases.is_at_least(name, "0.22.0"):
+        wait_for_ballots(n1)
+    releases.write_sample(n1, name)
+    write_histories(nodes, name)
+    for bucket, key in releases.HINTED_OBJECTS:
+        n1.gyre("put", "--bucket", bucket, key, "outdated")
+    n1.gyre("repair", "--wait")
+    backups = []
+    if releases.is_at_least(name, "fe27888"):
+        backups.append("backup")
+        # The admin socket has the permission to copy the users, which earlier backups do not include.
+        n1.gyre("backup", nodes.directory / "backup", admin=releases.is_at_least(name, "0.10.0"))
+
+    if is_interrupted:
+        faults = Faults(cluster)
+        n2.restart(env=faults.env)
+        nodes.wait_until_healthy()
+        for count in range(1, releases.LEDGER_ENTRIES + 1):
+            assert add_to_ledger(n1.client()) == [count] * 3
+        begin_join(nodes, faults)
+    else:
+        # A clean stop leaves a checkpoint of the Merkle trees, in the releases that have them.
+        n3.stop()
+    write_hints(n1)
+    if is_interrupted:
+        assert member_status(n1, "n1")["counters"]["ring_changing"]
+        # All nodes have the same port, so this also affects n4.
+        with faults.hung_disk(n2):
+            n1.client().send(LEDGER_TRANSACTION)
+            until(lambda: n1.metric("gyre_transactions_open") > 0, "the transaction is prepared", interval=0.01)
+            nodes.kill()
+        assert has_open_transaction(cluster, n1) and has_open_transaction(cluster, n2)
+    nodes.kill()
+    pack(nodes, f"release-{name}", *backups)
+
+
+def begin_join(nodes, faults):
+    """Lets n4 join, and kills n3 while n4 is fetching its data. The ring change cannot finish without n3."""
+    n1, _, n3 = nodes
+    n4 = nodes.add(host="127.0.0.14", hold=True, env=faults.env, start=False)
+    n4.ports["listen"] = 9
+    n4.start()
+    until(lambda: n1.gyre("plan", "join", "n4", code=None).code == 0, "n4 is a member")
+    with faults.slow_disk(n4):
+        n1.gyre("join", "n4", admin=True)
+        until(lambda: member_status(n1, "n4")["transfers"] > 0, "n4 is fetching", interval=0)
+        n3.kill()
+
+
+def write_hints(node):
+    """Writes HINTED_OBJECTS while n3 is down."""
+    until(lambda: member_status(node, "n3")["state"] == "down", "n3 is down")
+    for (bucket, key), values in releases.HINTED_OBJECTS.items():
+        node.gyre("put" if values else "delete", "--bucket", bucket, key, *values)
+    until(lambda: member_status(node, "n3")["hints_pending"] > 0, "there are hints for n3")
+
+
 def store(cluster):
     """8569ea5: one of three nodes, killed in the middle of a write. Also replaces store.json, which has that version's answers."""
     nodes = three_nodes(cluster)
@@ -306,9 +380,9 @@ def kill_while_writing(node):
     return replies.count("OK")
 
 
-def pack(nodes, name):
+def pack(nodes, name, *other_directories):
     options = ["--create", "--xz", "--owner=0", "--group=0", "--exclude=*.sock"]
-    paths = ["--directory", nodes[0].data.parent, *(node.data.name for node in nodes)]
+    paths = ["--directory", nodes[0].data.parent, *(node.data.name for node in nodes), *other_directories]
     subprocess.run(["tar", *options, "--file", RECORDINGS / f"{name}.tar.xz", *paths], check=True)
 
 
@@ -316,6 +390,7 @@ def main():
     writers = (format6, format11, format13, format14, format15, format16, format18, format19, format20)
     single_nodes = {write.__name__: write for write in writers}
     clusters = {write.__name__: write for write in (store, format21, format22, format25, format26, format27)}
+    clusters |= {f"release-{name}": functools.partial(release, name=name) for name in releases.RELEASES}
     if len(sys.argv) != 3 or sys.argv[1] not in single_nodes | clusters:
         sys.exit(__doc__)
     name, binary = sys.argv[1:]

@@ -11,6 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from harness import gyre, served, until
+from harness.formats import PREVIOUS_FORMAT
 
 KEYS = [f"key{number}" for number in range(300)]
 # Longer than a node waits for further founders, so that each node has had the time to found a cluster before the next one starts.
@@ -218,8 +219,7 @@ def test_wiped_node_without_seeds_gives_up_the_format_of_its_own_cluster(cluster
     (first,) = nodes = cluster(1, partitions=16, replicas=3, replace_after="1s", hold_format="on", wait=False)
     until(lambda: cluster_id(first), "the cluster has formed")
     first.stop()
-    held = 23
-    (first.data / "identity.json").write_text(json.dumps(identity_file(first) | {"format_version": held}))
+    (first.data / "identity.json").write_text(json.dumps(identity_file(first) | {"format_version": PREVIOUS_FORMAT}))
     first.start()
     nodes.add(wait=False)
     wiped = nodes.add()
@@ -229,7 +229,7 @@ def test_wiped_node_without_seeds_gives_up_the_format_of_its_own_cluster(cluster
         wiped.start(seed=None)
         until(lambda: cluster_id(wiped), "the node has formed a cluster of its own")
     nodes.wait_until_healthy()
-    assert [identity_file(node)["format_version"] for node in nodes] == [held] * 3
+    assert [identity_file(node)["format_version"] for node in nodes] == [PREVIOUS_FORMAT] * 3
 
 
 def test_wiped_node_without_seeds_stays_apart_after_it_took_a_write(cluster):

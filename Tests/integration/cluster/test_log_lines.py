@@ -1,13 +1,13 @@
 """A log line names the node that it is about, and explains a likely mistake once."""
 
 import contextlib
+import json
 import os
 import re
 import socket
 
 from harness import until
-
-UPGRADE = "can no longer open it|older programs cannot open"
+from harness.formats import PREVIOUS_FORMAT, identity
 
 
 def lines(node, pattern):
@@ -23,19 +23,18 @@ def test_a_line_about_a_member_names_that_member(cluster):
     assert all("name=n1" in line.split() for line in lines(n1, r"\[Gyre"))
 
 
-def test_only_an_existing_directory_is_reported_as_upgraded(cluster):
+def test_only_an_older_directory_is_reported_as_migrated(cluster):
     (node,) = cluster(1)
-    identity = node.data / "identity.json"
+    node.restart()
     node.stop()
-    assert not lines(node, UPGRADE)
+    assert not lines(node, "can no longer open it")
 
-    newest = re.search(r'"format_version":(\d+)', identity.read_text())[1]
-    identity.write_text(identity.read_text().replace(f'"format_version":{newest}', '"format_version":1'))
+    (node.data / "identity.json").write_text(json.dumps(identity(node.data) | {"format_version": 1}))
     node.start()
-    until(lambda: f'"format_version":{newest}' in identity.read_text(), "the directory has the newest format")
+    node.restart()
     node.stop()
-    (line,) = lines(node, UPGRADE)
-    assert f"upgrading the data directory to format {newest};" in line
+    (line,) = lines(node, "migrated the data directory")
+    assert {"from_format=1", f"format={PREVIOUS_FORMAT}"} <= set(line.split())
 
 
 def test_a_seed_that_is_a_redis_or_http_port_is_named_as_such(cluster):

@@ -1,11 +1,10 @@
 """Removed users and reset bucket properties do not count toward their limits, and do not return."""
 
 import http.client
-import json
 import shutil
 
 import pytest
-from harness import is_error, until
+from harness import until
 
 # The number of names that a table keeps forever, and also of the later removals that it remembers.
 LIMIT = 1024
@@ -43,22 +42,12 @@ def remove(node, name):
     assert node.http("DELETE", f"/buckets/{name}/props").status == 204
 
 
-def disk_format(node):
-    return json.loads((node.data / "identity.json").read_text())["format_version"]
-
-
 def test_new_names_are_accepted_after_many_removals(cluster):
-    (node,) = cluster(1, partitions=8, durability="none", hold_format="on")
+    (node,) = cluster(1, partitions=8, durability="none")
     add_and_remove_users(node, "user", LIMIT)
     set_and_reset_buckets(node, "bucket", LIMIT)
-    refusal = node.client()("ACL", "SETUSER", "new")
-    assert is_error(refusal, "ERR") and "hold-format=off" in refusal
-    assert "hold-format=off" in node.gyre("bucket", "set", "new", "w=all", code=None).output
     node.gyre("auth", "audit")
-    assert disk_format(node) == 28
-    node.gyre("settings", "set", "hold-format=off")
     add(node, "new")
-    assert disk_format(node) == 29
     node.restart()
     until(lambda: node.is_healthy(1), "the node serves")
     assert names(node) == (["new"], ["new"])

@@ -7,6 +7,7 @@ import time
 
 import pytest
 from harness import Error, StartupError, until
+from harness.formats import CURRENT_FORMAT
 
 KEYS = [f"key:{number}" for number in range(2000)]
 
@@ -97,7 +98,7 @@ def expect_copies(nodes, replicas):
 
     until(lambda: copies() == keys * replicas, f"{keys} keys have {replicas} copies each")
     identities = [json.loads((node.data / "identity.json").read_text()) for node in nodes]
-    assert [(identity["format_version"], identity["replicas"]) for identity in identities] == [(28, replicas)] * len(nodes)
+    assert [(identity["format_version"], identity["replicas"]) for identity in identities] == [(CURRENT_FORMAT, replicas)] * len(nodes)
 
 
 def fill(node):

@@ -1,18 +1,23 @@
-"""The fixture for tests that run an earlier version next to the current one."""
+"""The programs of earlier releases, which Tests/long/50-rolling-upgrade builds."""
 
 import os
 
 import pytest
-from harness import gyre
+
+
+def program(variable):
+    if not os.environ.get(variable):
+        pytest.skip(f"needs {variable}; run by Tests/long/50-rolling-upgrade")
+    return os.path.abspath(os.environ[variable])
 
 
 @pytest.fixture
-def old():
-    """The path of the earlier program, which is at least 0.10.0."""
-    if not os.environ.get("GYRE_OLD_BINARY"):
-        pytest.skip("needs GYRE_OLD_BINARY; run by Tests/long/50-rolling-upgrade")
-    binary = os.path.abspath(os.environ["GYRE_OLD_BINARY"])
-    major, minor = gyre("--version", binary=binary).stdout.split(".")[:2]
-    if (int(major), int(minor)) < (0, 10):
-        pytest.skip("needs 0.10.0 or later as GYRE_OLD_BINARY")
-    return binary
+def previous():
+    """The path of the previous release, with which the current program works in one cluster."""
+    return program("GYRE_PREVIOUS_BINARY")
+
+
+@pytest.fixture
+def unsupported():
+    """The path of a release before the previous one, which the current program refuses."""
+    return program("GYRE_UNSUPPORTED_BINARY")

@@ -1,17 +1,13 @@
 """Helpers for the tests of old data directories and for Tests/upgrade/record_stores.py."""
 
 import hashlib
-import json
 import subprocess
 
 from harness import until
 from harness.cli import ROOT
+from harness.formats import identity
 
 RECORDINGS = ROOT / "Tests/upgrade"
-# The newest format that a data directory takes automatically.
-DISK_FORMAT = 28
-BALLOTS_FORMAT = 20
-LARGE_VALUES_FORMAT = 22
 
 # The values that the recordings hold.
 TEXT = "0123456789" * 10
@@ -19,6 +15,7 @@ YEAR_2100 = 4_102_444_800
 BITMAP_BYTES = 100_000
 TABLE_FIELDS = 200
 BOARD_MEMBERS = 500
+LEDGER_TRANSACTION = [["MULTI"], ["INCR", "debit"], ["INCR", "credit"], ["RPUSH", "ledger", TEXT], ["EXEC"]]
 
 
 def extract(recording, directory):
@@ -32,14 +29,14 @@ def serve(cluster, data, **options):
     return cluster(1, data=data, partitions=8, wait=False, **options)[0]
 
 
-def disk_format(data):
-    """The format that a program must support to open the directory."""
-    return json.loads((data / "identity.json").read_text())["format_version"]
-
-
 def cluster_id(data):
     """The cluster ID that the directory records, or None."""
-    return json.loads((data / "identity.json").read_text()).get("cluster_id")
+    return identity(data).get("cluster_id")
+
+
+def member_status(node, name):
+    """What the status of `node` says about a member."""
+    return next(row for row in node.json("status", code=None)["nodes"] if row["name"] == name)
 
 
 def job(number):
@@ -113,7 +110,7 @@ def check_large_values(client, count):
 
 def add_to_ledger(client):
     """Changes two counters and a journal in one transaction, and returns the three results."""
-    return client.pipeline([["MULTI"], ["INCR", "debit"], ["INCR", "credit"], ["RPUSH", "ledger", TEXT], ["EXEC"]])[-1]
+    return client.pipeline(LEDGER_TRANSACTION)[-1]
 
 
 def add_to_member(client, member, amount):

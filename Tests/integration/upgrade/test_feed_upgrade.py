@@ -1,4 +1,4 @@
-"""Feed tokens of an earlier version. GYRE_OLD_BINARY is that version."""
+"""Feed tokens of the previous release."""
 
 import json
 import shutil
@@ -25,8 +25,8 @@ def write(node, prefix, count):
 
 
 @pytest.mark.long
-def test_old_tokens_survive_the_upgrade_unless_their_history_was_abandoned(cluster, old):
-    (node,) = cluster(1, binary=old)
+def test_old_tokens_survive_the_upgrade_unless_their_history_was_abandoned(cluster, previous):
+    (node,) = cluster(1, binary=previous)
     shared = read(node, None, 0)[0]["token"]
     write(node, "a", 10)
     node.stop()

@@ -4,9 +4,9 @@ import json
 import signal
 
 from harness import is_error, served, until
+from harness.formats import CURRENT_FORMAT, PREVIOUS_FORMAT, disk_format
 from stores import (
     BOARD_MEMBERS,
-    DISK_FORMAT,
     RECORDINGS,
     TEXT,
     YEAR_2100,
@@ -18,7 +18,6 @@ from stores import (
     check_large_values,
     cluster_id,
     describe,
-    disk_format,
     extract,
     grow_values,
     job,
@@ -39,7 +38,7 @@ def differences(old, new):
 
 
 def crash_and_restart(node):
-    until(lambda: disk_format(node.data) == DISK_FORMAT, "the only member has raised its format")
+    until(lambda: disk_format(node.data) == CURRENT_FORMAT, "the only member has raised its format")
     node.kill()
     node.start()
     return node.client()
@@ -48,13 +47,12 @@ def crash_and_restart(node):
 def test_first_version_store_has_every_value_sibling_tombstone_and_hint(cluster):
     recorded = json.loads((RECORDINGS / "store.json").read_text())
     data = extract("store", cluster.directory)
-    recorded_format = disk_format(data)
     node = serve_without_peers(cluster, data)
     assert differences(recorded, describe(node, [tuple(name.split("/", 1)) for name in recorded if "/" in name])) == []
     node.gyre("put", "--blind", "new", "value", "--timeout=10s")
     assert node.gyre("get", "--raw", "new", "--timeout=10s").stdout == "value"
     node.kill()
-    assert disk_format(data) == recorded_format, "a rollback must stay possible while the other members run the old version"
+    assert disk_format(data) == PREVIOUS_FORMAT, "the current format is adopted only when all members are up"
 
 
 def test_format_6_large_values_and_collections_are_read_and_changed(cluster):
@@ -89,7 +87,7 @@ def test_format_11_users_keep_their_passwords_and_accept_rules(cluster):
     shop = node.client("shop", "second")
     assert shop("DEL", "a") == 1
     assert is_error(shop("DEL", "b"), "NOPERM")
-    assert disk_format(node.data) == DISK_FORMAT
+    assert disk_format(node.data) == CURRENT_FORMAT
 
 
 def test_format_13_streams_without_a_header_are_read_by_groups(cluster):
@@ -107,7 +105,7 @@ def test_format_13_streams_without_a_header_are_read_by_groups(cluster):
     assert is_error(client("XADD", "short", 5, "f", "v"), "ERR The ID")
     assert client("XACK", "long", "g", 200, 201) == 1
     assert len(read_group()) == 100
-    assert disk_format(node.data) == DISK_FORMAT
+    assert disk_format(node.data) == CURRENT_FORMAT
 
 
 def test_format_14_full_list_grows_into_segments(cluster):
@@ -120,7 +118,7 @@ def test_format_14_full_list_grows_into_segments(cluster):
     assert client("LLEN", "long") == 8999
     assert client("LINDEX", "long", 0) == job(2)
     assert client("LINDEX", "long", -1) == job(9000)
-    assert disk_format(node.data) == DISK_FORMAT
+    assert disk_format(node.data) == CURRENT_FORMAT
 
 
 def test_format_15_store_is_copied_to_a_new_region(cluster):
@@ -140,7 +138,7 @@ def test_format_15_store_is_copied_to_a_new_region(cluster):
         for number in 1, 4501, 9000:
             assert client("LINDEX", "long", number - 1) == job(number)
         node.kill()
-        assert disk_format(node.data) == DISK_FORMAT
+        assert disk_format(node.data) == CURRENT_FORMAT
 
 
 def test_format_16_counters_sets_and_expiry_times_are_kept(cluster):
@@ -203,7 +201,7 @@ def test_format_21_open_transaction_is_finished_and_large_values_are_changed(clu
     for name in "n2", "n3":
         nodes.add(data=cluster.directory / name, wait=False)
     nodes.wait_until_healthy()
-    until(lambda: {disk_format(node.data) for node in nodes} == {DISK_FORMAT}, "all nodes have raised their format")
+    until(lambda: {disk_format(node.data) for node in nodes} == {CURRENT_FORMAT}, "all nodes have raised their format")
     debit, credit, length = add_to_ledger(first.client())
     assert debit == credit == length > 100
     check_every_type(first.client())
@@ -235,7 +233,7 @@ def test_format_22_regions_exchange_their_unsent_changes_and_keep_removed_increm
     eu.gyre("region", "add", "us", us.address)
     # One region has removed a member of 10 while the other added 1 to it.
     check_both_regions({"removed": "1", "m1": "13"})
-    until(lambda: {disk_format(eu.data), disk_format(us.data)} == {DISK_FORMAT}, "both regions have raised their format")
+    until(lambda: {disk_format(eu.data), disk_format(us.data)} == {CURRENT_FORMAT}, "both regions have raised their format")
     check_every_type(us.client())
     check_large_values(us.client(), 100)
     assert us.json("bucket", "show", "jobs")["home"] == "eu"
@@ -252,37 +250,17 @@ def test_format_22_regions_exchange_their_unsent_changes_and_keep_removed_increm
     check_both_regions({"removed": "2", "m1": "13"})
 
 
-def test_hold_format_keeps_a_rollback_possible_until_it_is_released(cluster):
-    extract("format21", cluster.directory)
-    nodes = cluster(0, partitions=8, hold_format="on")
-    recorded_format = disk_format(cluster.directory / "n1")
-    assert recorded_format < DISK_FORMAT
-    for name in "n1", "n2", "n3":
-        nodes.add(data=cluster.directory / name, wait=False)
-    nodes.wait_until_healthy()
-    assert nodes[0].client().pipeline([["SET", "held", "v" * 100_000], ["MSET", "x", 1, "y", 2]]) == ["OK", "OK"]
-    nodes[0].gyre("settings", "set", "hold-format=off", "--on=n1", "--on=n2")
-    nodes[0].gyre("settings", "reset")
-    until(lambda: nodes[0].json("status")["format"]["held_by"] == ["n3"], "only n3 holds the format")
-    assert nodes[0].json("status")["format"]["can_go_back_to_format"] == recorded_format
-    assert f"Format {recorded_format} is held by n3" in nodes[0].gyre("status").stdout
-    assert {disk_format(node.data) for node in nodes} == {recorded_format}
-
-    nodes[0].gyre("settings", "set", "hold-format=off")
-    until(lambda: {disk_format(node.data) for node in nodes} == {DISK_FORMAT}, "all nodes have adopted the newest format")
-
-
 def test_new_cluster_has_the_newest_format_when_it_serves_its_first_request(cluster):
     nodes = cluster(3, wait=False)
     until(lambda: not is_error(nodes[0].client()("SET", "first", 1)), "the cluster is founded")
     nodes[2].kill()
-    assert {disk_format(node.data) for node in nodes} == {DISK_FORMAT}
+    assert {disk_format(node.data) for node in nodes} == {CURRENT_FORMAT}
     assert nodes[0].client()("SET", "large", "v" * (9 << 20)) == "OK"
 
 
-def test_format_25_cluster_keeps_its_values_and_its_disk_format(cluster):
-    recorded_format = disk_format(extract("format25", cluster.directory))
-    nodes = cluster(0, partitions=8, hold_format="on")
+def test_format_25_cluster_keeps_its_values_and_deletes(cluster):
+    extract("format25", cluster.directory)
+    nodes = cluster(0, partitions=8)
     for name in "n1", "n2", "n3":
         nodes.add(data=cluster.directory / name, wait=False)
     nodes.wait_until_healthy()
@@ -297,7 +275,6 @@ def test_format_25_cluster_keeps_its_values_and_its_disk_format(cluster):
         check_large_values(client, 100)
         assert client("EXISTS", "stale", "brief") == 0
         assert add_to_ledger(client) == [count] * 3
-    assert {disk_format(node.data) for node in nodes} == {recorded_format}, "a rollback must stay possible"
 
 
 def test_format_26_trees_are_used_and_then_survive_a_crash(cluster):
@@ -317,7 +294,7 @@ def test_format_26_trees_are_used_and_then_survive_a_crash(cluster):
     assert counters()["objects_scanned"] < keys
     assert counters()["checkpoints_refused"] == 0
     check_every_type(node.client())
-    assert disk_format(data) == DISK_FORMAT
+    assert disk_format(data) == CURRENT_FORMAT
 
 
 def test_format_27_ring_change_is_finished_by_its_own_rules(cluster):
@@ -329,5 +306,5 @@ def test_format_27_ring_change_is_finished_by_its_own_rules(cluster):
     assert "cannot cancel a ring change" in nodes[0].gyre("cancel", code=64).stderr
     nodes.add("n2", data=cluster.directory / "n2", wait=False)
     assert nodes[1].wait_for_exit() == 0
-    until(lambda: {disk_format(node.data) for node in nodes.running} == {DISK_FORMAT}, "the nodes have adopted the new format")
+    until(lambda: {disk_format(node.data) for node in nodes.running} == {CURRENT_FORMAT}, "the nodes have adopted the new format")
     check_every_type(nodes[2].client())

@@ -2,7 +2,6 @@
 
 import base64
 import collections
-import contextlib
 import email
 import http.client
 import itertools
@@ -10,7 +9,7 @@ import json
 import random
 import time
 
-from harness import is_error, until
+from harness import is_error
 
 # This bound is part of the promise: an upgrade does not stall requests.
 REQUEST_SECONDS_MAX = 10
@@ -112,15 +111,11 @@ class Redis(Client):
         self.expect(self.write(key, value, lambda node: self.ask(node, "SET", key, value, "EX", 1000)), "OK", "SET")
         self.check(key)
         gone = f"{key}-gone"
-        # Nodes of 8569ea5 look at their own disk only, which may lack the last write for a while.
-        is_one_step = not self.upgrade.old_nodes
-        answer = self.write(gone, value, lambda node: self.ask(node, "SET", gone, value, "NX"))
+        self.write(gone, value, lambda node: self.ask(node, "SET", gone, value, "NX"))
         # Where the node that does it is killed, another one may find that it was done already. The value tells.
-        if answer == "OK" or is_one_step and not self.upgrade.old_nodes:
-            self.check(gone)
+        self.check(gone)
         _, answer = self.attempt(lambda node: self.ask(node, "SET", gone, "other", "NX"))
-        if is_one_step and not self.upgrade.old_nodes:
-            self.expect(answer, None, f"a second SET {gone} NX")
+        self.expect(answer, None, f"a second SET {gone} NX")
         self.write(gone, None, lambda node: self.ask(node, "DEL", gone))
         self.check(gone)
 
@@ -132,7 +127,7 @@ class Redis(Client):
 
 
 class Pairs(Redis):
-    """Writes two keys together. Atomic or not, both are there once that is acknowledged."""
+    """Writes two keys together."""
 
     SCRIPT = "redis.call('set', KEYS[1], ARGV[1]) redis.call('set', KEYS[2], ARGV[1])"
 
@@ -143,7 +138,7 @@ class Pairs(Redis):
             [["MULTI"], ["SET", key, value], ["SET", twin, value], ["EXEC"]],
             [["EVAL", self.SCRIPT, 2, key, twin, value]],
         ]
-        commands = random.choice(ways) if self.upgrade.old_has_scripts or self.upgrade.completed.is_set() else ways[0]
+        commands = random.choice(ways)
         self.write(key, value, lambda node: self.pipeline(node, *commands))
         self.check(key)
 
@@ -161,11 +156,6 @@ class Bank(Redis):
     def __init__(self, upgrade, name):
         super().__init__(upgrade, name)
         self.accounts = [f"{name}-{number}" for number in range(8)]
-
-    def run(self):
-        while not (self.upgrade.old_is_atomic or self.upgrade.stopping.is_set() or self.upgrade.completed.wait(0.1)):
-            pass
-        super().run()
 
     def step(self, key, value):
         accounts = random.sample(self.accounts, random.randint(2, len(self.accounts)))
@@ -185,7 +175,7 @@ class Bank(Redis):
 
 
 class Ranges(Redis):
-    """Overwrites parts of one large string, which becomes a journal during the upgrade."""
+    """Overwrites parts of one large string, which is stored as a journal."""
 
     SLOT_BYTES = 1_000
 
@@ -201,85 +191,6 @@ class Ranges(Redis):
         first = self.offset(key)
         _, answer = self.attempt(lambda node: self.ask(node, "GETRANGE", self.name, first, first + self.SLOT_BYTES - 1))
         self.expect(answer.rstrip(), self.kept[key].rstrip(), f"the range of {key}")
-
-
-class Heritage(Redis):
-    """Keys that the old program writes, and that nobody changes until the upgrade is over."""
-
-    # The old program's writes, a read and its answer, the new program's writes and the answer then. The key follows each first word.
-    CASES = (
-        ("SET 7", "GET", "7", "INCR", "8"),
-        ("SET a EX 9000", "GET", "a", "APPEND b", "ab"),
-        ("SET 7 PX 1", "GET", None, "INCR", "1"),
-        ("SET 7|DEL", "GET", None, "INCR", "1"),
-        ("INCRBY 100|INCRBY 10|DECR", "GET", "109", "INCR|INCR|INCR", "112"),
-        ("SET 100|INCR|INCR", "GET", "102", "GETDEL|INCR|INCR|INCR", "3"),
-        ("INCRBY 100|INCR|INCR|DEL", "GET", None, "INCR|INCR|INCR", "3"),
-        ("INCRBY 100|INCR|DEL|INCR", "GET", "1", "INCR|INCR|INCR", "4"),
-        ("INCRBY 100|EXPIRE 9000|INCR", "GET", "101", "INCR|EXPIRE 9000|INCR", "103"),
-        ("INCRBY 100|PEXPIRE 1", "GET", None, "INCR|INCR|INCR", "3"),
-        ("HSET a 5|HINCRBY a 2|HINCRBY b 3", "HMGET a b", ["7", "3"], "HINCRBY a 1|HDEL b|HINCRBY b 1", ["8", "1"]),
-        ("HINCRBY a 5|HINCRBY b 3|HDEL a", "HMGET a b", [None, "3"], "HINCRBY a 1|HINCRBY a 1|HINCRBY a 1", ["3", "3"]),
-        (f"HSET long {'x' * 3000}|HINCRBY a 5|HINCRBY a 1", "HGET a", "6", "HDEL a|HINCRBY a 1", "1"),
-        ("SADD a b|SREM a|EXPIRE 9000", "SMEMBERS", ["b"], "SADD c|SREM b", ["c"]),
-        ("SADD a|DEL", "SMEMBERS", [], "SADD b", ["b"]),
-        ("ZADD 5 a|ZINCRBY 2 a", "ZSCORE a", "7", "ZINCRBY 1 a", "8"),
-        ("RPUSH a b c|LPOP", "LRANGE 0 -1", ["b", "c"], "RPUSH d|LPOP", ["c", "d"]),
-    )
-
-    def do(self, key, commands, node=None):
-        """The last answer. Without a node, each command goes through another one."""
-        for name, *rest in map(str.split, commands.split("|")):
-            answer = self.ask(node or self.nodes[next(self.turn) % len(self.nodes)], name, key, *rest)
-            # Old programs count on the copy of the node that is asked, which may get a write after its answer.
-            time.sleep(0 if node else 0.05)
-        return answer
-
-    def leave(self):
-        for number, case in enumerate(self.CASES):
-            try:
-                self.do(f"heritage-{number}", case[0])
-                self.kept[f"heritage-{number}"] = case
-            except Failed as error:
-                # 8569ea5 has few commands.
-                assert not self.upgrade.old_has_scripts and str(error).startswith("ERR"), error
-        self.expect_same()
-        print(f"the old program has left {len(self.kept)} of {len(self.CASES)} kinds of keys", flush=True)
-
-    def expect_everywhere(self, key, wanted):
-        written, read, *_ = self.kept[key]
-        for node in self.nodes:
-            self.expect(self.do(key, read, node), wanted, f"{read} of {key} through {node.name}")
-            self.expect(8000 < self.do(key, "TTL", node) <= 9000, "9000" in written, f"whether {key} has its TTL")
-
-    def expect_same(self):
-        self.connections.clear()
-        for key, (_, _, wanted, _, _) in self.kept.items():
-            self.expect_everywhere(key, wanted)
-
-    def change(self):
-        for key, (_, _, _, writes, wanted) in self.kept.items():
-            self.do(key, writes)
-            self.expect_everywhere(key, wanted)
-
-    def reset_unseen(self):
-        """A SET ends the increments that its node has missed, of old counters and of new ones."""
-        keys = [key for key, case in self.kept.items() if case[1] == "GET" and case[4].isdigit()]
-        # So many that some SETs outrun the hints.
-        keys += [f"heritage-new-{number}" for number in range(300)]
-        self.nodes[2].stop()
-        self.pipeline(self.nodes[0], *(["INCRBY", key, 50] for key in keys))
-        self.nodes[2].start()
-        self.connections.clear()
-
-        def set_all():
-            with contextlib.suppress(Failed):
-                return self.pipeline(self.nodes[2], *(["SET", key, 0] for key in keys))
-
-        until(set_all, "the restarted node accepts writes", interval=0)
-        self.upgrade.wait_until_healthy()
-        for node in self.nodes:
-            self.expect(set(self.ask(node, "MGET", *keys)), {"0"}, "counters that were set to 0")
 
 
 class HTTP(Client):
@@ -319,7 +230,9 @@ class Shell(Client):
     """The command line of both versions, which chooses nodes itself."""
 
     def ask(self, *words):
-        result = self.upgrade.gyre(random.choice([self.upgrade.old, self.upgrade.new]), *words, f"--timeout={REQUEST_SECONDS_MAX}s")
+        result = self.upgrade.gyre(
+            random.choice([self.upgrade.previous, self.upgrade.current]), *words, f"--timeout={REQUEST_SECONDS_MAX}s"
+        )
         if result.code not in (0, 1):
             raise Failed(f"{result.code}: {result.stderr.strip()}")
         return result.stdout
@@ -334,7 +247,7 @@ class Shell(Client):
 
 
 class Counter(Client):
-    """Increments counters over HTTP. Depending on the formats, a node reads and writes them itself or sends an operation."""
+    """Increments counters over HTTP."""
 
     def __init__(self, upgrade, name):
         super().__init__(upgrade, name)
