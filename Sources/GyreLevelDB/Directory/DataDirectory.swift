@@ -114,6 +114,8 @@ package final class DataDirectory: Sendable {
         if noted != nil, !hasStore, noted != pending { try Self.write(pending, to: file) }
         (self.engine, self.repairs) = try Self.openStore(
             in: path, identity: identity, noted: noted, isNew: !hasStore, options: options)
+        // A salvage may have raised the format.
+        if let marked = try Self.notedIdentity(file), marked.node == identity.node { identity.format = marked.format }
         if origin == .identityWasLost, let recovered = try Self.settleOwner(of: self.engine, identity, recoverIdentity)
         {
             if recovered.isOfLaterVersion { throw .newerFormat(path: store, found: UInt64(recovered.format.rawValue)) }
