@@ -18,6 +18,8 @@ from pathlib import Path
 from harness import Cluster, Launcher, Node, gyre, together, until
 
 HEADER_BYTES = 16
+BATCH = 0x43
+ENTRY_HEADER_BYTES = 4
 FRAME_BYTES_MAX = 1_500
 FRAMES_MAX = 3
 # By frame kind, the offset in the payload of the byte that tells the kind of message; see FrameKind.swift and PeerCodec.swift.
@@ -56,8 +58,11 @@ class Recording:
         self._lock = threading.Lock()
 
     def keep(self, frame: bytes) -> None:
-        kind = frame[5]
-        number = frame[HEADER_BYTES + NUMBER_AT[kind]] if kind in NUMBER_AT else 0
+        kind, payload = frame[5], frame[HEADER_BYTES:]
+        if kind == BATCH:
+            # A batch counts as its first message.
+            kind, payload = payload[0], payload[ENTRY_HEADER_BYTES:]
+        number = payload[NUMBER_AT[kind]] if kind in NUMBER_AT else 0
         with self._lock:
             frames = self._frames[kind, number]
             if len(frame) <= FRAME_BYTES_MAX and len(frames) < FRAMES_MAX:
@@ -129,7 +134,7 @@ def use_keys(nodes: Cluster) -> None:
     for node in nodes:
         node.http("PUT", "/buckets/b/keys/traced", "value", trace)
         node.http("GET", "/buckets/b/keys/traced", headers=trace)
-    run(nodes, "bucket", "clear", "b", "--yes")
+    run(nodes, "bucket", "clear", "b")
 
 
 def use_redis(nodes: Cluster) -> None:
