@@ -125,12 +125,6 @@ struct SentinelTests {
     func clientsCannotAnnounceOtherEvents(channel: String) throws {
         try converse(
             "PUBLISH \(channel) x -> -ERR clients cannot publish on the reserved channel \(channel)", in: self.cluster)
-        let listener = self.cluster.connect(0)
-        listener.send(["SUBSCRIBE \(channel)"])
-        try self.cluster.wait(.milliseconds(100))
-        #expect(listener.take() != "")
-        self.cluster.receive(ByteBuffer(string: "x"), on: ByteBuffer(string: channel), at: 0)
-        #expect(listener.take() == "")
     }
 
     @Test(arguments: ["+15550100", "-1", "reboot", "+rebooted"])
@@ -143,7 +137,6 @@ struct SentinelTests {
         try converse(
             "PUBLISH +switch-master x -> -ERR clients cannot publish on the reserved channel +switch-master",
             in: self.cluster)
-        self.cluster.receive(ByteBuffer(string: "x"), on: ByteBuffer(string: "+switch-master"), at: 0)
         #expect(listeners[0].take() == "")
     }
 

@@ -51,19 +51,20 @@ struct ActivityTests {
         #expect(hot.keys.map(\.perSecond) == [505, 0.5] && hot.requestsPerSecond == 100_006)
     }
 
-    @Test("a node that is silent or too old is named, and no answer at all is a failure")
+    @Test("a node that is silent or refuses is named, and no answer at all is a failure")
     func missing() throws {
-        let old = GyreError(.badRequest, "127.0.0.1:1 runs a version without this command")
+        let refusal = GyreError(.badRequest, "the request is malformed")
         let summary = JobsSummary(
-            try Self.cluster(.success(JobsQuestion.Answer(now: 0)), .failure(GyreError(Failure.timeout)), .failure(old))
+            try Self.cluster(
+                .success(JobsQuestion.Answer(now: 0)), .failure(GyreError(Failure.timeout)), .failure(refusal))
         )
         #expect(summary.missing.map(\.name) == ["n2", "n3"])
         #expect(
             summary.missing.map(\.reason) == [
                 "it does not respond (see 'gyre status')",
-                "it runs 0.6.0, and this command requires 0.7.0 or later",
+                "the request is malformed",
             ])
-        #expect(throws: old) { JobsSummary(try Self.cluster(.failure(old))) }
+        #expect(throws: refusal) { JobsSummary(try Self.cluster(.failure(refusal))) }
     }
 
     @Test(

@@ -7,8 +7,8 @@ enum EnvironmentNames {
     /// they are often exported together with the settings.
     private static let ofScripts: Set<String> = [
         "BINARY", "CLUSTER_HOME", "CLUSTER_PORT", "CLUSTER_REGION", "FUZZ", "FUZZ_SECONDS", "IDENTITY_ROUNDS",
-        "OLD_BINARY", "SESSIONS_DELAY", "SESSIONS_SECONDS", "SIMULATE_SEEDS", "SOAK_SECONDS", "STEP_SECONDS",
-        "SWIM_SECONDS", "TEST_SEED", "TORTURE_SECONDS",
+        "PREVIOUS_BINARY", "SESSIONS_DELAY", "SESSIONS_SECONDS", "SIMULATE_SEEDS", "SOAK_SECONDS", "STEP_SECONDS",
+        "SWIM_SECONDS", "TEST_SEED", "TORTURE_SECONDS", "UNSUPPORTED_BINARY",
     ]
 
     /// Variables that do not correspond to a node setting.
