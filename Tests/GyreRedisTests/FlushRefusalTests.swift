@@ -20,7 +20,7 @@ struct FlushRefusalTests {
         let cluster = try RedisCluster(nodes: 3)
         let connection = cluster.connect()
         // A longer pipeline would use up the small dot lease of a simulated node.
-        for batch in 0..<100 { try cluster.ask(connection, (0..<20).map { "SET k\(batch)-\($0) v" }) }
+        for batch in 0..<500 { try cluster.ask(connection, (0..<4).map { "SET k\(batch)-\($0) v" }) }
         try #require(try cluster.ask(connection, ["DBSIZE"]) == ":2000")
         connection.send(["FLUSHDB"])
         // The second page is requested only after the first has ended.

@@ -113,7 +113,7 @@ final class IdentityWorld {
                 labels: machine.setup.isHeld ? [MemberLabel(name: MemberRecord.holdLabel, value: "yes")] : [])
         }
         for machine in migrated {
-            try machine.disk.storeClusterWithoutID(records)
+            try machine.disk.storeClusterWithoutID(records, missedLastJoin: machine.setup.isHeld)
             self.mark(.upgraded)
             self.inventID(at: machine)
         }

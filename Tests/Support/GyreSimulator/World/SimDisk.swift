@@ -108,7 +108,8 @@ struct SimDisk: Sendable {
     }
 
     /// Stores the members and the ring of a migrated cluster that predates cluster IDs. Held members own no partitions.
-    mutating func storeClusterWithoutID(_ members: [MemberRecord]) throws(Violation) {
+    /// With `missedLastJoin`, the ring is the one before the last owner joined.
+    mutating func storeClusterWithoutID(_ members: [MemberRecord], missedLastJoin: Bool = false) throws(Violation) {
         var members = members.sorted { $0.node < $1.node }
         for index in members.indices {
             if !members[index].isHeld { members[index].state = .normal }
@@ -121,7 +122,9 @@ struct SimDisk: Sendable {
         }
         self.engine.set(.members, to: writer.finish())
         let owners = members.filter { !$0.isHeld }.map { RingMember(node: $0.node) }
-        self.engine.set(.ring, to: RingState(version: 1, base: owners, next: nil).document)
+        let ring = RingState(
+            version: missedLastJoin ? 1 : 2, base: missedLastJoin ? owners.dropLast() : owners, next: nil)
+        self.engine.set(.ring, to: ring.document)
     }
 
     /// Stores what the server leaves for a node that keeps an outdated copy.

@@ -19,7 +19,8 @@ extension SimWorld {
                 isOwner ? self.nodes.indices.filter { self.nodes[$0].id == target } : self.owners(of: name, at: index)
             let intact = receivers.filter { $0 != index && !self.salvages.losers[name, default: []].contains($0) }
             let disks = intact.map { ($0, self.nodes[$0].disk.madeSafe(name)) }
-            if self.plan.spareCount > 0 || self.plan.faults.contains(.replicas) {
+            let wasHandedOver = self.oracle.index(of: name).flatMap { self.handedOver[$0] } != nil
+            if self.plan.spareCount > 0 || self.plan.faults.contains(.replicas) || wasHandedOver {
                 // Ownership may have changed since the hint was sent, and former owners hand their data over. A current
                 // owner that stored the hint for a former owner has the write among its own objects.
                 let others = self.nodes.indices.filter { $0 != index && self.nodes[$0].role == .member }
