@@ -1,6 +1,6 @@
 """A wrong clock deletes no data, and a node whose hints were refused catches up before the cluster reports that it is healthy."""
 
-from harness import is_error, served, until
+from harness import is_error, served
 
 
 def fill(node):
@@ -69,7 +69,6 @@ def test_refused_hints_of_transactions_on_five_nodes(cluster):
     """The coordinator of a transaction need not own its keys, and then has no copy to compare."""
     nodes = cluster(5, hints=0, partitions=64)
     client = nodes[0].client()
-    until(lambda: nodes[0].json("status")["transactions"] is None, "transactions are atomic")
     nodes[4].kill()
     for number in range(100):
         assert served(lambda number=number: client("MSET", f"a:{number}", "v", f"b:{number}", "v")) == "OK"

@@ -33,6 +33,9 @@ def contents(node, recording):
     for bucket in BUCKETS:
         for row in report("keys", "--bucket", bucket)["keys"]:
             record = client("GYRE.GET", bucket, row["key"])
+            # GYRE.GET refuses a long list, which consists of several records.
+            if bucket == "redis" and is_error(record, "WRONGTYPE"):
+                record = client("LRANGE", row["key"], 0, -1)
             assert not is_error(record), f"{bucket}/{row['key']}: {record}"
             records[bucket, row["key"]] = record
     assert records

@@ -277,7 +277,7 @@ def test_format_25_cluster_keeps_its_values_and_deletes(cluster):
         assert add_to_ledger(client) == [count] * 3
 
 
-def test_format_26_trees_are_used_and_then_survive_a_crash(cluster):
+def test_format_26_trees_are_rebuilt_and_then_survive_a_crash(cluster):
     data = extract("format26", cluster.directory)
     node = serve(cluster, data)
 
@@ -286,11 +286,13 @@ def test_format_26_trees_are_used_and_then_survive_a_crash(cluster):
 
     check_every_type(node.client())
     keys = node.client()("DBSIZE")
-    # The scrub reads one of the eight partitions at each start.
-    assert counters()["objects_scanned"] < keys
-    assert node.client()("SET", "new", "value") == "OK"
+    until(lambda: counters()["objects_scanned"] >= keys, "scans have rebuilt the trees")
+    # A clean stop stores the new trees.
+    node.restart()
+    assert served(lambda: node.client()("SET", "new", "value")) == "OK"
     node.restart(signal.SIGKILL)
     assert node.client()("DBSIZE") == keys + 1
+    # The scrub reads one of the eight partitions at each start.
     assert counters()["objects_scanned"] < keys
     assert counters()["checkpoints_refused"] == 0
     check_every_type(node.client())
@@ -303,7 +305,7 @@ def test_format_27_ring_change_is_finished_by_its_own_rules(cluster):
     for name in "n1", "n3":
         nodes.add(name, data=cluster.directory / name, wait=False)
     until(lambda: any("ring cannot change" in problem for problem in nodes[0].json("status")["problems"]), "the change waits for n2")
-    assert "cannot cancel a ring change" in nodes[0].gyre("cancel", code=64).stderr
+    assert "this ring change cannot be canceled" in nodes[0].gyre("cancel", code=64).stderr
     nodes.add("n2", data=cluster.directory / "n2", wait=False)
     assert nodes[1].wait_for_exit() == 0
     until(lambda: {disk_format(node.data) for node in nodes.running} == {CURRENT_FORMAT}, "the nodes have adopted the new format")
