@@ -1,6 +1,7 @@
 #include "include/clevellog.h"
 
 #include <leveldb/c.h>
+#include <leveldb/db.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 
@@ -10,9 +11,13 @@
 
 #include "grown_log.h"
 #include "info_log.h"
+#include "mirrored_file.h"
 #include "plain_file.h"
 #include "table_reader.h"
 #include "table_writer.h"
+
+// The linker's wrappers (Package.swift) and the readers of LevelDB's files depend on its internals.
+static_assert(leveldb::kMajorVersion == 1 && leveldb::kMinorVersion == 23, "Gyre has been tested only with LevelDB 1.23");
 
 // What `db/c.cc` of LevelDB 1.23 keeps behind its opaque pointer. `gyre_log_env_create` checks that it still does.
 struct leveldb_env_t {
@@ -33,7 +38,8 @@ class ServingEnv final : public leveldb::EnvWrapper {
 
     Status NewWritableFile(const std::string &name, leveldb::WritableFile **result) override {
         *result = nullptr;
-        const bool isManifest = name.compare(name.rfind('/') + 1, 9, "MANIFEST-") == 0;
+        const std::string mirror = MirrorOf(name);
+        const bool isManifest = !mirror.empty();
         const int descriptor = openFile(name, (isManifest ? O_RDWR : O_WRONLY) | O_CREAT | O_TRUNC, shortage_);
         if (descriptor < 0) return failure(name);
         if (Ends(name, ".log")) {
@@ -46,8 +52,14 @@ class ServingEnv final : public leveldb::EnvWrapper {
             *result = new GrownLog(name, descriptor, step_, is_lost_, shortage_, log_);
         } else if (Ends(name, ".ldb")) {
             *result = new SteadyTable(name, descriptor, rest_, *merged_, shortage_);
+        } else if (isManifest) {
+            auto manifest = std::make_unique<PlainFile>(name, descriptor, shortage_, &manifest_);
+            leveldb::WritableFile *copy;
+            const Status status = NewWritableFile(mirror, &copy);
+            if (!status.ok()) return status;
+            *result = new MirroredFile(manifest.release(), copy);
         } else {
-            *result = new PlainFile(name, descriptor, shortage_, isManifest ? &manifest_ : nullptr);
+            *result = new PlainFile(name, descriptor, shortage_, nullptr);
         }
         return Status::OK();
     }
@@ -61,6 +73,8 @@ class ServingEnv final : public leveldb::EnvWrapper {
     Status RemoveFile(const std::string &name) override {
         uint64_t bytes = 0;
         if (isTableThread && GetFileSize(name, &bytes).ok()) merged_->subtract(bytes);
+        // The next start removes a mirror that remains.
+        if (const std::string mirror = MirrorOf(name); !mirror.empty()) unlink(mirror.c_str());
         return target()->RemoveFile(name);
     }
 
@@ -114,6 +128,14 @@ class ServingEnv final : public leveldb::EnvWrapper {
     }
 
     static constexpr int kNice = 5;
+
+    /// The path of a manifest's mirror (ManifestFiles.swift). It is empty for any other file.
+    static std::string MirrorOf(const std::string &name) {
+        const std::string prefix = "MANIFEST-";
+        const size_t start = name.rfind('/') + 1;
+        if (name.compare(start, prefix.size(), prefix) != 0) return "";
+        return std::string(name).replace(start, prefix.size(), "MIRROR-");
+    }
 
     static bool Ends(const std::string &name, const char *suffix) {
         const size_t count = strlen(suffix);

@@ -13,6 +13,8 @@ package struct StopCheck: Sendable {
         case unreachable
         case degraded
         case rebuilding
+        case damaged
+        case catchingUp = "catching up"
         case stopping
     }
 
@@ -87,12 +89,15 @@ package struct StopCheck: Sendable {
                     continue
                 }
                 self.running.insert(node)
+                let shortfall = status.shortfall(of: node)
                 if record.healthFault != nil {
                     self.causes[node] = .degraded
                 } else if report == nil || witnesses.contains(where: { !$0.reaches(node) }) {
                     self.causes[node] = .unreachable
-                } else if !holders.hasCopy(node) || report?.isHealing ?? false {
+                } else if !holders.hasCopy(node) || shortfall.contains(.rebuilding) {
                     self.causes[node] = .rebuilding
+                } else if !shortfall.isEmpty {
+                    self.causes[node] = shortfall == .catchingUp ? .catchingUp : .damaged
                 } else if report?.isStopping ?? false, !isWaiting || node < subject {
                     self.causes[node] = .stopping
                 }
@@ -103,9 +108,6 @@ package struct StopCheck: Sendable {
 
 extension StatusReport {
     fileprivate var isStopping: Bool { self.counter(Self.stopping) != nil }
-
-    /// Whether the node is fetching lost records. A node that cannot get them would block every stop, and is ignored.
-    fileprivate var isHealing: Bool { self.counter(Self.gapLeaves) != nil && self.counter(Self.healingBlocked) == nil }
 
     fileprivate func reaches(_ node: NodeID) -> Bool {
         self.members.contains { $0.record.node == node && $0.record.liveness == .alive }

@@ -62,6 +62,13 @@ extension Membership {
         self.finish(into: &effects)
     }
 
+    /// Takes over the operator's requests from the record that this node had before it lost its store.
+    package mutating func inheritRequests(of old: MemberRecord, into effects: inout [MembershipEffect]) {
+        if old.state == .leaving { return self.leave(into: &effects) }
+        if let place = old.placeTaken { return self.takePlace(place, into: &effects) }
+        if old.isHeld { self.hold(into: &effects) } else { self.stopWaiting(into: &effects) }
+    }
+
     /// Bans `node` permanently. Returns false if it is unknown or is this node.
     package mutating func remove(_ node: NodeID, at now: Instant, into effects: inout [MembershipEffect]) -> Bool {
         guard let index = self.index(of: node) else { return false }

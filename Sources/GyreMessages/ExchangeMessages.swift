@@ -165,6 +165,15 @@ package enum RepairMessage: Hashable, Sendable {
     case gaps(tag: UInt64, words: [UInt64])
     /// The receiver's lease number, as the sender has stored it. Not answered.
     case storedLease(UInt64)
+    /// The receiver's lease number, from a sender that cannot have forgotten a higher one. Not answered.
+    case finalLease(UInt64)
+    /// The lease numbers that the sender has stored for members that it has not heard of since its start. Not answered.
+    case memberLeases([NodeID: UInt64])
+    /// The nodes for which the sender has a lasting backlog of writes. It replaces the previous list. Not answered.
+    case backlogs([NodeID])
+
+    /// The maximum number of nodes in `backlogs` and `memberLeases`.
+    package static let nodesMax = 4_096
 
     /// The number of words in `gaps`, unless it has none.
     package static let gapWords = 16

@@ -302,6 +302,9 @@ package enum MetricCatalogue {
         gauge(
             "disk_free_bytes", "bytes", "Free space available to the node on the disk that holds its data directory."),
         gauge(
+            "catching_up", "nodes",
+            "1 while other nodes have yet to deliver writes that this node has missed, otherwise 0."),
+        gauge(
             "store_damaged", "nodes",
             "1 while the node's store is damaged or lacks records that it has yet to fetch from other replicas, otherwise 0."
         ),

@@ -77,6 +77,7 @@ package struct Node: ~Copyable {
     var expiry = ExpiryScan()
     var notices = ExpiryNotices()
     let handoff: HintedHandoff<Node>
+    var backlogs = Backlogs()
     let trees: MerkleTrees<Node>
     let checkpoints = Checkpoints<Node>()
     let gaps = Gaps<Node>()
@@ -217,6 +218,8 @@ package struct Node: ~Copyable {
         _ recovered: RecoveredState, transactions open: [(id: TransactionID, record: TransactionRecord)]
     ) {
         self.recoverAuthor(recovered)
+        self.ringChange.isLost = recovered.mustRestoreRing
+        if recovered.mustRequireLogin { self.restoreAccessMode() }
         self.recoverTrees(recovered)
         self.recoverTransactions(open)
     }
@@ -238,6 +241,7 @@ package struct Node: ~Copyable {
         self.now = now
         self.requestLog.exempt = localClient
         self.turnLog()
+        self.storeRestoredAccessMode()
         self.storeIncarnation()
         self.storeStandbyAuthor()
         self.leaseDots()
@@ -245,6 +249,7 @@ package struct Node: ~Copyable {
         self.resumeInRing()
         self.confirmAlone()
         self.onMembersChanged()
+        self.continueBacklogs()
         if !self.cachedReplies.isEmpty { self.finishInput() }
     }
 
@@ -358,6 +363,7 @@ package struct Node: ~Copyable {
         self.leaseDots()
         self.continueAuthor()
         self.handoff.onTick(&self)
+        self.continueBacklogs()
         self.exchanges.onTick(after: self.now.instant.since(self.clocks.lastTick), &self)
         self.clocks.lastTick = self.now.instant
         self.clocks.watch.look(at: self.now)
@@ -367,6 +373,7 @@ package struct Node: ~Copyable {
         self.trees.onTick(&self)
         self.checkpoints.onTick(&self)
         self.gaps.onTick(&self)
+        self.inheritRequests()
         self.repairs.onTick(random: &random, &self)
         self.handoff.compareMissedWrites(&self)
         self.gossipBuckets(random: &random)

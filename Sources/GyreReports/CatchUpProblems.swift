@@ -10,13 +10,13 @@ extension StatusSummary {
         return reports.flatMap(\.counters).filter { $0.name == name }.reduce(0) { $0 &+ $1.value }
     }
 
-    /// Returns a warning for each running node that lacks writes which no hint covers. Nodes that are down are reported
-    /// separately.
+    /// Returns a warning for each running node that lacks writes. Nodes that are down are reported separately.
     static func nodesCatchingUp(_ rows: [Row]) -> [String] {
-        rows.filter { $0.isUp && $0.catchUpComparisons > 0 }.map { row in
-            let count = row.catchUpComparisons
-            return "\(row.record.name) is catching up on writes that it missed (\(countText(count, "comparison")) "
-                + "left): wait before you stop another node"
+        rows.filter { $0.isUp && $0.shortfall.contains(.catchingUp) }.map { row in
+            let counts = [(row.backlog.count, "hint"), (row.catchUpComparisons, "comparison")].filter { $0.0 > 0 }
+            let left = counts.isEmpty ? "" : " (\(counts.map { countText($0, $1) }.joined(separator: " and ")) left)"
+            return
+                "\(row.record.name) is catching up on writes that it missed\(left): wait before you stop another node"
         }
     }
 }

@@ -7,34 +7,55 @@ extension StatusSummary {
     /// Returns the problems of the nodes whose stores are damaged or incomplete.
     static func damagedStores(_ rows: [Row], _ damage: [NodeID: DamageReport]) -> [String] {
         rows.flatMap { row -> [String] in
-            func has(_ counter: String) -> Bool { row.report?.counters.contains { $0.name == counter } ?? false }
             let name = row.record.name
             let report = damage[row.record.node]
             let command = "gyre repair --accept-loss --node-name \(name)"
             var problems: [String] = []
-            if has(StatusReport.storeDamaged) {
+            if row.shortfall.contains(.damagedFile) {
                 let advice = report.map { $0.obstacle ?? "the node is restarting to repair it" } ?? "see the node's log"
                 problems.append("a file in the store of \(name) is corrupt: \(advice)")
             }
-            if has(StatusReport.healingBlocked) {
+            if row.report?.counter(StatusReport.healingBlocked) != nil {
                 let lost = report?.lossText(naming: DamageReport.namedMax) ?? "some keys"
-                let advice = rows.contains { $0.report == nil } ? "Start the nodes that are down. " : ""
-                problems.append(
-                    "\(name) has lost \(lost), and no node can provide a copy that is known to be current. \(advice)"
-                        + "To give up this data, which you can then restore from a backup, run: \(command)")
-            } else if has(StatusReport.gapLeaves) || has(StatusReport.corruptKeys) {
+                if let obstacle = Self.obstacleToHealing(rows) {
+                    problems.append("\(name) has lost \(lost), and cannot recover the data while \(obstacle)")
+                } else {
+                    problems.append(
+                        "\(name) has lost \(lost), and no node can provide a copy that is known to be current. "
+                            + "To give up this data, which you can then restore from a backup, run: \(command)")
+                }
+            } else if row.shortfall.contains(.lostRecords) {
                 let lost = report?.lossText(naming: 5) ?? "some keys"
                 problems.append("\(name) has lost \(lost), and is fetching the data from the other nodes")
-            } else if has(StatusReport.storeVerifying) {
+            } else if row.shortfall.contains(.verifying) {
                 problems.append("\(name) is searching its store for lost records")
             }
-            if has(StatusReport.storeOutdated) {
+            if row.shortfall.contains(.outdated) {
                 problems.append(
                     "the store of \(name) was restored from an older copy and has been kept, so deleted keys may have "
                         + "returned: check the data, then run: \(command)")
             }
             return problems
         }
+    }
+
+    /// Why a copy of lost data may exist, but not have arrived; nil if nothing is in the way.
+    private static func obstacleToHealing(_ rows: [Row]) -> String? {
+        let members = rows.filter {
+            $0.record.state != .removed && !rows.compactMap(\.record.replaces).contains($0.record.node)
+        }
+        if let silent = members.first(where: { $0.report == nil }) {
+            return "\(silent.record.name) does not respond: start it, or remove it if it is permanently lost"
+        }
+        for row in members {
+            let name = row.record.name
+            if row.healthFault != nil { return "\(name) is degraded" }
+            if !row.faults.isEmpty { return "\(name) cannot reach all other nodes" }
+            if row.room?.refusesPuts(already: true) == true, members.count > 1 {
+                return "the disk of \(name) is full: free up space"
+            }
+        }
+        return nil
     }
 
     /// Reports disks that are full or filling up. The warning comes long before writes are refused, because replicas

@@ -19,7 +19,7 @@ extension StatusSummary {
         let token = row?.counter(StatusReport.longContextToken).map { " (token \(Token(rawValue: $0)))" } ?? ""
         return [
             "the vector clock of a recently written key\(token) has \(entries) entries, and writes fail beyond "
-                + "\(VersionVector.actorsMax). Check for nodes that restart repeatedly, and move long-lived keys to new names"
+                + "\(VersionVector.actorsMax). Check for nodes that crash repeatedly. To shorten the clock, delete the key and write it again later"
         ]
     }
 

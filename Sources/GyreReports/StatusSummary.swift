@@ -22,6 +22,8 @@ package struct StatusSummary: Sendable {
         /// The number of anti-entropy exchanges still needed to deliver the writes that the member missed and that no
         /// hint covers.
         let catchUpComparisons: UInt64
+        /// What the member may lack.
+        let shortfall: Shortfall
         /// Whether the member may still be running.
         let verdict: Reachability.Verdict
         /// The members and seeds that this member cannot reach.
@@ -121,7 +123,7 @@ package struct StatusSummary: Sendable {
                 record: record, state: state, share: first?.share(of: record.node) ?? 0,
                 report: status.report(of: record.node), backlog: Backlog(of: record.node, in: status.reports),
                 catchUpComparisons: Self.catchUpComparisons(of: record.node, in: status.reports),
-                verdict: verdict, faults: reach.faults[record.node] ?? [],
+                shortfall: status.shortfall(of: record.node), verdict: verdict, faults: reach.faults[record.node] ?? [],
                 foundingWait: foundingWaits[record.node].flatMap { $0.isWaiting ? $0 : nil },
                 silence: status.silences[record.node]?.reason
             )
@@ -202,8 +204,7 @@ package struct StatusSummary: Sendable {
         return problems.filter { seen.insert($0).inserted }
     }
 
-    /// Reports hints whose target is not up, or that have waited too long. Recent hints for a running node are being
-    /// delivered and are not a problem.
+    /// Reports hints whose target is not up, or that have waited too long. `nodesCatchingUp` reports the other backlogs.
     private static func waitingHints(_ rows: [Row], _ reports: [StatusReport]) -> [String] {
         var targets = rows.map { row in
             (

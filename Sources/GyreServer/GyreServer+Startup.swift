@@ -7,6 +7,7 @@ import GyreNode
 import GyreRing
 import GyreSecurity
 import GyreStorage
+import GyreSystem
 import GyreTLS
 import GyreTracing
 import Logging
@@ -34,6 +35,7 @@ extension GyreServer {
         settings.logsTreeChanges = true
         settings.flushesAtClose = true
         settings.repairsItself = options.repairsItself
+        settings.scrubPeriod = options.scrubPeriod.nanoseconds
         let directory = try DataDirectory(
             path: options.dataDirectory, cluster: options.cluster, name: options.name, options: settings,
             recoverIdentity: { NodeIdentity(owner: $0, of: $1, options) })
@@ -65,7 +67,10 @@ extension GyreServer {
 
     private static func log(_ event: StoreRepairEvent, to log: Logger) {
         switch event {
-        case .restoredCurrent: log.warning("the file CURRENT of the store was missing or damaged; wrote it again")
+        case .restoredFile(let name):
+            log.warning("the file \(name) of the store was missing or damaged; wrote it again")
+        case .lostLastWrite:
+            log.error("the last write in the write-ahead log is corrupt; comparing all keys with the other replicas")
         case .salvaged(let tables, let place):
             log.warning(
                 "salvaged damaged tables; fetching any lost records from other replicas",
@@ -178,8 +183,15 @@ extension GyreServer {
             labels: Self.labels(of: directory, options)
         ).validated()
         me.noteFormats(of: directory)
-        let recovered = directory.engine.recovered
+        var recovered = directory.engine.recovered
         let known = recovered.members.flatMap(MembersDocument.decoded)
+        if recovered.hasLostWrites {
+            let note = MembersNote(in: directory.pinned.path)
+            let isAlone = known?.allSatisfy { $0.node == me.node || $0.state == .removed }
+            recovered.mustRequireLogin = options.leastAccess != .on && note.requiresLogin(isAlone: isAlone ?? true)
+            recovered.mustRestoreRing =
+                recovered.ring == nil && options.otherSeeds.isEmpty && note.addresses.isEmpty && isAlone ?? note.exists
+        }
         if recovered.members != nil, known == nil {
             log.warning("cannot read the stored member list; fetching it from the seeds")
         }
@@ -206,8 +218,9 @@ extension GyreServer {
         shell.usage.sizes = engine.collectionSizes
         shell.diskRoom = { engine.room }
         shell.repair = RepairState(
-            directory: directory.path, obstacle: Self.obstacleToRepair(options, directory),
-            hasDamagedTables: { engine.hasDamagedTables })
+            membersFile: MembersNote.file(in: directory), carriedSettings: CarriedSettings(in: directory, log),
+            obstacle: Self.obstacleToRepair(options, directory),
+            hasDamagedTables: { engine.hasDamagedTables }, setScrubPeriod: { engine.scrubPeriod = $0.nanoseconds })
         shell.backupNote = BackupNote(in: directory, log)
         NotificationsNote.attach(to: shell.redis, in: directory, log)
         shell.notes = DirectoryNotes(

@@ -117,7 +117,8 @@ package final class GyreServer: Sendable {
         self.node = directory.identity.node
         let listeners: Listeners
         do throws(ServerError) {
-            listeners = try await Listeners(options, security.tls, loop, sockets, shell, limits, log)
+            listeners = try await Listeners(
+                options, in: directory.pinned, security.tls, loop, sockets, shell, limits, log)
             self.listeners = listeners
         } catch {
             ended.succeed()
@@ -131,7 +132,7 @@ package final class GyreServer: Sendable {
             // yet. Small batches are not counted.
             let unseen = MemoryBudget(most: memory.readAheadBytes)
             let storage = try StorageThreads(
-                directory.engine,
+                directory.engine, in: directory,
                 mayRead: { bytes in
                     if bytes > MemoryBudget.shortAnswerBytes {
                         unseen.count(bytes)
@@ -152,6 +153,7 @@ package final class GyreServer: Sendable {
                         tracer, security, log)
                     made.noteSettings(options, listeners, sockets)
                     shell.value = made
+                    defer { made.restoreCarriedSettings() }
                     return made.start()
                 } catch {
                     return loop.makeFailedFuture(error)

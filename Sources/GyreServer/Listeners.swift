@@ -2,6 +2,7 @@ import Glibc
 import GyreBase
 import GyreMembership
 import GyreSockets
+import GyreSystem
 import GyreTLS
 import Logging
 import NIOCore
@@ -19,12 +20,16 @@ struct Listeners: Sendable {
     /// The path of the admin socket. Nil if there is none, or if the path is too long for clients to connect to.
     private(set) var socket: String?
 
+    private let directory: PinnedDirectory
+
     /// Opens all listeners. On failure, none stays open.
     init(
-        _ options: ServerOptions, _ tls: ServerTLS?, _ loop: any EventLoop, _ sockets: SocketThreads?,
+        _ options: ServerOptions, in directory: PinnedDirectory, _ tls: ServerTLS?, _ loop: any EventLoop,
+        _ sockets: SocketThreads?,
         _ shell: GyreServer.ShellBox, _ limits: ShellLimits, _ log: Logger
     ) async throws(ServerError) {
         self.listen = options.listen
+        self.directory = directory
         func port(of channel: any Channel, _ wanted: PeerAddress) -> PeerAddress {
             let port = channel.localAddress?.port.flatMap(UInt16.init(exactly:)) ?? wanted.port
             return PeerAddress(host: wanted.host, port: port)
@@ -83,7 +88,7 @@ struct Listeners: Sendable {
         for listener in self.all { listener.close(promise: nil) }
         self.resting?.close(promise: nil)
         // Remove the socket file, because tools that copy a stopped node's directory may not support sockets.
-        if let socket = self.socket { unlink(socket) }
+        unlink("\(self.directory.path)/\(Self.socketName)")
     }
 
     /// Stops accepting connections, and waits until the listeners are closed.
@@ -107,32 +112,30 @@ struct Listeners: Sendable {
             .serverChannelOption(.autoRead, value: false)
             .childChannelOption(.writeBufferWaterMark, value: Self.waterMark(limits))
             .childChannelInitializer(Self.initializer(shell, nil) { $0.makeConnection(.owner) })
-        guard let (listener, path) = await Self.bindAdminSocket(bootstrap, in: directory, log) else { return }
+        guard let listener = await Self.bindAdminSocket(bootstrap, in: self.directory, log) else { return }
         self.all.append(listener)
-        self.socket = path
+        let path = "\(directory)/\(Self.socketName)"
+        if path.utf8.count <= Self.socketPathBytesMax { self.socket = path }
     }
 
-    /// Returns the listener, and its path unless that is too long for clients. Logs a failure and returns nil.
-    static func bindAdminSocket(_ bootstrap: ServerBootstrap, in directory: String, _ log: Logger) async
-        -> (listener: any Channel, path: String?)?
-    {
-        var path = "\(directory)/\(Self.socketName)"
-        let descriptor =
-            path.utf8.count > Self.socketPathBytesMax ? open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1
-        defer { if descriptor >= 0 { Glibc.close(descriptor) } }
-        // This path refers to the same file and is always short enough.
-        if descriptor >= 0 { path = "/proc/self/fd/\(descriptor)/\(Self.socketName)" }
+    /// Returns the listener, or logs a failure and returns nil.
+    static func bindAdminSocket(_ bootstrap: ServerBootstrap, in directory: PinnedDirectory, _ log: Logger) async -> (
+        any Channel
+    )? {
+        let path = "\(directory.path)/\(Self.socketName)"
         // Connecting requires write permission on the file. It must be created with the right mode, because a later
         // `chmod` would leave a window. Files that other threads create meanwhile should be private too.
         let mask = umask(0o177)
         defer { umask(mask) }
         do {
             let listener = try await bootstrap.bind(unixDomainSocketPath: path, cleanupExistingSocketFile: true).get()
-            return (listener, descriptor < 0 ? path : nil)
+            // NIO removes the file by this path when it closes the listener.
+            listener.closeFuture.whenComplete { _ in withExtendedLifetime(directory) {} }
+            return listener
         } catch {
             log.warning(
                 "cannot open the admin socket; local administration without credentials is unavailable",
-                metadata: ["path": "\(path)", "error": "\(plainText(of: error))"])
+                metadata: ["path": "\(PinnedDirectory.realPaths(in: path))", "error": "\(plainText(of: error))"])
             return nil
         }
     }

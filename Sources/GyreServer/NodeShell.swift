@@ -357,7 +357,7 @@ final class NodeShell {
             node: self.node.counters, connections: self.connections.count, requestBytes: self.requests.bytes,
             loopDelay: self.longestDelay)
         self.noteMembers()
-        sample.isIncomplete = self.node.isIncomplete
+        sample.shortfall = self.node.shortfall
         sample.health = self.node.health
         sample.slowPeers = self.node.slowPeers.count
         sample.keptBytes = self.memory.used

@@ -104,6 +104,7 @@ package enum RecordRules {
             let proposal, _):
             if let proposal, !self.admits(proposal, over: siblings) { return RecordDecision(.refused(.outbid)) }
             if !isDated { self.date(&version, after: siblings) }
+            guard self.fit(&version, into: siblings.context) else { return RecordDecision(.refused(.contextFull)) }
             let marked = proposal == nil ? nil : self.dotToMark(of: version)
             if byRules {
                 // Garbage collection never removes a busy key's expired siblings, so let a `SET` supersede them.

@@ -40,6 +40,12 @@ package struct RecoveredState: Sendable {
     package var changes = LogExtent()
     /// Whether the previous process may have sent writes to other nodes that this disk does not have.
     package var mayHaveForgotten = false
+    /// Whether a repair has recorded that the store may lack some of its writes.
+    package var hasLostWrites = false
+    /// Whether authentication was on before the store lost writes, so that it must be on again.
+    package var mustRequireLogin = false
+    /// Whether the store has lost the ring of a cluster that has no other member to tell it.
+    package var mustRestoreRing = false
     /// Whether the rebuild of a lost disk has finished (the document `refilled`).
     package var isRefilled = false
     /// Whether the index of tombstones and expiries (`Ending`) is complete. After a salvage, and in a store from an

@@ -300,6 +300,8 @@ package enum StorageRefusal: Hashable, Sendable {
     case dotCovered
     /// The put would add this node to an already long causal context. A node that is in it should coordinate instead.
     case longContext(VersionVector)
+    /// The put would add an entry to a causal context that has `VersionVector.actorsMax` entries.
+    case contextFull
     /// An open transaction appends to the record, which must not change until the transaction ends.
     case prepared
     /// The put's ballot is too low, or it is a plain `SET` over a version that a higher ballot would have to keep.

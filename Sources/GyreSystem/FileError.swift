@@ -19,7 +19,7 @@ package struct FileError: Error, CustomStringConvertible {
     package init(_ action: String, _ path: String, code: Int32? = nil) {
         let code = code ?? errno
         self.action = action
-        self.path = path
+        self.path = PinnedDirectory.realPaths(in: path)
         self.code = code
         self.reason = String(cString: strerror(code))
     }
@@ -27,9 +27,9 @@ package struct FileError: Error, CustomStringConvertible {
     /// A failure that Gyre detected itself, as opposed to a failed system call.
     package init(_ action: String, _ path: String, because reason: String) {
         self.action = action
-        self.path = path
+        self.path = PinnedDirectory.realPaths(in: path)
         self.code = EINVAL
-        self.reason = reason
+        self.reason = PinnedDirectory.realPaths(in: reason)
     }
 
     package var description: String { "cannot \(self.action) \(self.path): \(self.reason)" }

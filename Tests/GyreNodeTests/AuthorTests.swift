@@ -193,6 +193,22 @@ struct AuthorTests {
         #expect(key.cluster.sent.isEmpty)
     }
 
+    @Test(arguments: ["default", "redis"])
+    func aKeyWithAFullContextCanBeDeletedAndWrittenAgain(bucket: String) throws {
+        let key = try self.makeKey(in: bucket, entries: VersionVector.actorsMax)
+        try key.cluster.restartAll()
+        key.cluster.advance(.seconds(5))
+        guard case .failed(.badRequest(let text)) = key.put("c", at: 1) else {
+            Issue.record("the write was not refused: \(String(describing: key.cluster.latestAnswer(1)))")
+            return
+        }
+        #expect(text.contains("vector clock"))
+        #expect(key.delete(at: 1).isStored)
+        key.cluster.advance(.seconds(30))
+        #expect(key.put("d", at: 1).isStored)
+        #expect(key.record(at: 0)?.context.entries.count == 1)
+    }
+
     @Test(arguments: [511, 512])
     func statusReportsAContextOf512Entries(entries: Int) throws {
         let key = try self.makeKey(in: "default", entries: entries)

@@ -31,6 +31,23 @@ private func slots(_ members: Int...) -> SlotSet {
         #expect(fallback.start(own: 0, preferred: 2) == .askDigest(slots(1)))
     }
 
+    @Test func anOwnerThatIsNotCatchingUpMustAnswer() {
+        var machine = GetMachine(reachable: slots(0, 1, 2), needed: 2, current: slots(2))
+        #expect(machine.start(own: 0) == .askDigest(slots(2)))
+        var alone = GetMachine(reachable: slots(0, 1, 2), needed: 1, current: slots(2))
+        #expect(alone.start(own: 0) == .askDigest(slots(2)))
+        #expect(alone.onRecord(0, ByteBuffer(), 0) == .wait)
+        #expect(alone.onDigest(2, 9) == .askRecord(slots(2)))
+    }
+
+    @Test func allOwnersAreAskedIfAllAreCatchingUp() {
+        var machine = GetMachine(reachable: slots(0, 1, 2), needed: 3, current: slots())
+        #expect(machine.start(own: 0) == .askDigest(slots(1, 2)))
+        #expect(machine.onRecord(0, record, 7) == .wait)
+        #expect(machine.onDigest(1, 7) == .wait)
+        #expect(machine.onDigest(2, 7) == .agreed(record))
+    }
+
     @Test func absentEverywhereIsAgreedAsEmpty() {
         var machine = GetMachine(reachable: slots(0, 1, 2), needed: 2)
         _ = machine.start(own: 0)

@@ -12,6 +12,10 @@ import Testing
         ),
         (.gaps(tag: 1, words: [2]), "06" + "0000000000000001" + "01" + "0000000000000002"),
         (.storedLease(9), "07" + "0000000000000009"),
+        (.finalLease(9), "08" + "0000000000000009"),
+        (.memberLeases([NodeID(rawValue: 2): 9]), "0a" + "01" + "0000000000000002" + "0000000000000009"),
+        (.backlogs([]), "09" + "00"),
+        (.backlogs([NodeID(rawValue: 2), NodeID(rawValue: 3)]), "09" + "02" + "0000000000000002" + "0000000000000003"),
     ]
 
     @Test(arguments: Self.cases)

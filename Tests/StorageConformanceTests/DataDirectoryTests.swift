@@ -148,7 +148,7 @@ struct DataDirectoryTests {
         let node = try self.open().identity.node
         try FileManager.default.removeItem(atPath: self.path + "/store/CURRENT")
         let directory = try self.open()
-        #expect(directory.repairs == [.restoredCurrent])
+        #expect(directory.repairs == [.restoredFile("CURRENT")])
         #expect(directory.identity.node == node)
     }
 

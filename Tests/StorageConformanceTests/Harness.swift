@@ -24,7 +24,7 @@ final class TemporaryDirectory: Sendable {
     let path: String
 
     init() {
-        self.path = NSTemporaryDirectory() + "/gyre-storage-\(UUID().uuidString)"
+        self.path = URL.temporaryDirectory.appending(path: "gyre-storage-\(UUID().uuidString)").path
     }
 
     deinit { try? FileManager.default.removeItem(atPath: self.path) }

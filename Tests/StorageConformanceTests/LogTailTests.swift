@@ -41,7 +41,11 @@ struct LogTailTests {
         return options
     }
 
-    private static func end(of bytes: Data) -> Int { bytes.withUnsafeBytes { LogTail.end(of: $0) } }
+    private static func end(of bytes: Data) -> Int { bytes.withUnsafeBytes { LogTail.contents(of: $0).writtenBytes } }
+
+    private static func ending(of bytes: Data) -> LogTail.Ending {
+        bytes.withUnsafeBytes { LogTail.contents(of: $0).ending }
+    }
 
     /// One key a write; the values are long enough for some writes to cross blocks of the log.
     private static func crashed(valueBytes: [Int]) throws -> Crashed {
@@ -129,6 +133,7 @@ struct LogTailTests {
             bytes.resetBytes(in: end..<bytes.count)
             bytes.resetBytes(in: max(start, missing * pages)..<min(end, (missing + 1) * pages))
             #expect(Self.end(of: bytes) == start, "page \(missing)")
+            #expect(Self.ending(of: bytes) == .intact, "page \(missing)")
             #expect(try Self.keys(crashed, log: bytes) == 5, "page \(missing)")
         }
     }
@@ -139,8 +144,32 @@ struct LogTailTests {
             var bytes = crashed.bytes
             let start = number == 0 ? 0 : crashed.ends[number - 1]
             bytes[(start + crashed.ends[number]) / 2] ^= 0x40
-            #expect(Self.end(of: bytes) == bytes.count, "write \(number)")
+            #expect(Self.ending(of: bytes) == .corrupt, "write \(number)")
             #expect(throws: StorageFailure.self, "write \(number)") { try Self.keys(crashed, log: bytes) }
+        }
+    }
+
+    @Test(arguments: [2, 100, 900])
+    func everyFlippedBitOfTheLastWriteIsReported(valueBytes: Int) throws {
+        let crashed = try Self.crashed(valueBytes: [100, valueBytes])
+        let log = crashed.bytes.prefix(4_096)
+        #expect(Self.ending(of: log) == .intact)
+        for offset in crashed.ends[0]..<min(crashed.ends[1], crashed.ends[0] + 64) {
+            for bit in 0..<8 {
+                var bytes = log
+                bytes[offset] ^= 1 << bit
+                #expect(Self.ending(of: bytes) == .corruptLastWrite, "bit \(bit) of byte \(offset)")
+            }
+        }
+    }
+
+    @Test func aLastWriteWithAnUnwrittenSectorWasTorn() throws {
+        let crashed = try Self.crashed(valueBytes: [100, 3_000])
+        let (start, end) = (crashed.ends[0], crashed.ends[1])
+        for sector in start / 512...(end - 1) / 512 {
+            var bytes = crashed.bytes.prefix(8_192)
+            bytes.resetBytes(in: max(start, sector * 512)..<(sector + 1) * 512)
+            #expect(Self.ending(of: bytes) == .intact, "sector \(sector)")
         }
     }
 

@@ -87,7 +87,7 @@ struct PreparedMergeTests {
     }
 
     private func logEnd() throws -> Int {
-        try Data(contentsOf: self.logPath(in: "store")).withUnsafeBytes { LogTail.end(of: $0) }
+        try Data(contentsOf: self.logPath(in: "store")).withUnsafeBytes { LogTail.contents(of: $0).writtenBytes }
     }
 
     /// Writes one key for each kind, and copies the store as a power failure during the last sync may leave it, with the
@@ -139,7 +139,7 @@ struct PreparedMergeTests {
         try self.commit(self.merge("b", .foreground), with: &writer)
         var log = try Data(contentsOf: self.logPath(in: "store"))
         log.resetBytes(in: 0..<50)
-        #expect(log.withUnsafeBytes { LogTail.end(of: $0) } == 0)
+        #expect(log.withUnsafeBytes { LogTail.contents(of: $0).writtenBytes } == 0)
     }
 
     @Test func theMarkerHasItsGoldenBytes() throws {

@@ -59,13 +59,16 @@ private final class LayeredDirectory {
     /// Flips a bit near the entry of a key in the table that has `text`, and notes the damage as a node would.
     func damage(near key: String, inTableWith text: String) throws {
         let store = self.path + "/store"
+        // An interrupted compaction may have left a second table with the same entry.
+        var note = ""
         for name in try FileManager.default.contentsOfDirectory(atPath: store) where name.hasSuffix(".ldb") {
             var bytes = try Data(contentsOf: URL(fileURLWithPath: "\(store)/\(name)"))
             guard bytes.range(of: Data(text.utf8)) != nil, let found = bytes.range(of: Data(key.utf8)) else { continue }
             bytes[found.lowerBound] ^= 1
             try bytes.write(to: URL(fileURLWithPath: "\(store)/\(name)"))
-            try Data("\(Int(name.dropLast(4)) ?? 0)\n".utf8).write(to: URL(fileURLWithPath: store + "/DAMAGED"))
+            note += "\(Int(name.dropLast(4)) ?? 0)\n"
         }
+        try Data(note.utf8).write(to: URL(fileURLWithPath: store + "/DAMAGED"))
     }
 
     /// Checks that every record is current or lies in a gap, and returns how many are lost.
@@ -152,11 +155,12 @@ private final class LayeredDirectory {
         #expect(directory.engine.figures.isDamaged)
     }
 
-    @Test(arguments: ["MANIFEST-", ".log"])
-    func aStoreWithoutAnEssentialFileOpensOnlyOnceTheLossIsAccepted(_ part: String) throws {
+    @Test(arguments: [["MANIFEST-", "MIRROR-"], [".log"]])
+    func aStoreWithoutAnEssentialFileOpensOnlyOnceTheLossIsAccepted(_ parts: [String]) throws {
         let layered = try LayeredDirectory()
         let store = layered.path + "/store"
-        for name in try FileManager.default.contentsOfDirectory(atPath: store) where name.contains(part) {
+        for name in try FileManager.default.contentsOfDirectory(atPath: store)
+        where parts.contains(where: name.contains) {
             try FileManager.default.removeItem(atPath: "\(store)/\(name)")
         }
         let error = #expect(throws: DataDirectoryError.self) { try layered.open() }

@@ -74,6 +74,25 @@ struct ValueFileTests {
         }
     }
 
+    @Test func aSparseFileIsRewrittenWhereHolesFreeNothing() throws {
+        let engine = try self.open { $0.rewritesValueFiles = true }
+        var writer = try CommitWriter(engine)
+        var counter: UInt64 = 0
+        var values = try self.put(0..<60, &writer, counter: &counter)
+        for _ in 0..<4 { values.merge(try self.put(0..<50, &writer, counter: &counter)) { $1 } }
+        func inodes() throws -> [Int?] {
+            try self.files.map {
+                try FileManager.default.attributesOfItem(atPath: "\(self.path)/\($0)")[.systemFileNumber] as? Int
+            }
+        }
+        let before = (bytes: engine.figures.diskBytes, inodes: try inodes())
+        for _ in 0..<2 { try engine.sweepValues() }
+        #expect(try inodes() != before.inodes)
+        #expect(engine.figures.diskBytes < before.bytes / 2)
+        values.merge(try self.put(55..<70, &writer, counter: &counter)) { $1 }
+        #expect(try self.count(engine, values) == 70)
+    }
+
     @Test func roomOfWhatWasReplacedIsGivenBackAndTheRestStays() throws {
         let engine = try self.open()
         var writer = try CommitWriter(engine)

@@ -78,6 +78,14 @@ groups:
           summary: "The store of {{ $labels.instance }} is damaged or is being rebuilt"
           description: The node fetches what it has lost from other replicas. Run 'gyre status', which names the command to run if the node cannot repair itself.
 
+      - alert: GyreNodeCatchesUp
+        expr: gyre_catching_up > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} still lacks writes that it has missed"
+          description: Other nodes have yet to deliver hints or to compare partitions with this node. Do not stop another node. Run 'gyre status' to see what remains.
+
       - alert: GyreStoreWasRepaired
         expr: gyre_damaged_directories > 0
         labels: { severity: warning }

@@ -27,12 +27,14 @@ typedef struct leveldb_env_t leveldb_env_t;
 /// Tables are read with pread and not mapped. `tables_open_max` of them keep their descriptor, and each read of another opens it anew.
 /// What the disk does not give of a table, or a table that is gone, is corruption.
 ///
+/// Each manifest is also written to a mirror.
+///
 /// LevelDB's own account, the file LOG, has a megabyte at most, and one more in LOG.old.
 ///
 /// A write that finds the disk full removes the file `spare` (empty: there is none) and is tried again.
 ///
 /// `leveldb_env_destroy` ends it, after the database is closed. NULL when the LevelDB at hand keeps its C environments in
-/// another shape than 1.23 does, or when there is no memory: then LevelDB's default environment serves.
+/// another shape than 1.23 does, or when there is no memory.
 leveldb_env_t *gyre_log_env_create(size_t step, int tables_open_max, const char *spare);
 
 /// Around each write to the database; one thread writes. `env` is one that `gyre_log_env_create` gave, here and below.
@@ -55,6 +57,8 @@ uint32_t gyre_crc32c(uint32_t crc, const void *bytes, size_t count);
 /// Gives the disk back the room of `count` bytes of a file from `offset` on, which then read as zeros. Fails where the file system knows no
 /// holes.
 int gyre_punch_hole(int descriptor, uint64_t offset, uint64_t count);
+
+bool gyre_is_on_btrfs(const char *path);
 
 /// Hands the disk what was written to a file, and perhaps `waits` for it, which makes nothing durable. Does nothing where the system does not allow it. An
 /// error counts as that of a sync, since the system tells each one once.

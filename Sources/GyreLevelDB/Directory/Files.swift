@@ -1,3 +1,4 @@
+import CLevelLog
 import Glibc
 import GyreSystem
 
@@ -78,8 +79,22 @@ enum Files {
         return stat(path, &status) == 0 ? UInt64(clamping: status.st_size) : nil
     }
 
-    /// Reads a whole file, with zeros in place of unreadable sectors. Returns nil if the file does not exist.
-    static func readAll(_ path: String) throws(FileError) -> [UInt8]? {
+    /// Whether `path` is on btrfs.
+    static func isOnBtrfs(_ path: String) -> Bool { gyre_is_on_btrfs(path) }
+
+    /// Asks the kernel to forget a file, or its first `bytes`, so that the next read comes from the disk.
+    static func dropCache(of path: String, bytes: Int = 0) {
+        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { return }
+        posix_fadvise(descriptor, 0, off_t(bytes), POSIX_FADV_DONTNEED)
+        close(descriptor)
+    }
+
+    /// Reads up to `bytesMax` bytes of a file. Returns nil if the file does not exist.
+    ///
+    /// Unreadable sectors are filled with 0xFF, so that they fail a checksum like corrupt ones. Zeros would look like the
+    /// unwritten end of a log.
+    static func read(_ path: String, bytesMax: Int = .max) throws(FileError) -> [UInt8]? {
         let descriptor = open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else {
             if errno == ENOENT { return nil }
@@ -87,13 +102,15 @@ enum Files {
         }
         defer { close(descriptor) }
         let pageBytes = 4_096
-        var bytes = [UInt8](repeating: 0, count: Int(self.size(path) ?? 0))
+        var status = stat()
+        guard fstat(descriptor, &status) == 0 else { throw FileError("read", path) }
+        var bytes = [UInt8](repeating: 0xFF, count: min(Int(status.st_size), bytesMax))
         var offset = 0
         while offset < bytes.count {
             let count = bytes.withUnsafeMutableBytes { buffer in
                 pread(descriptor, buffer.baseAddress?.advanced(by: offset), buffer.count - offset, off_t(offset))
             }
-            if count == 0 { break }
+            if count == 0 { return Array(bytes[..<offset]) }
             if count > 0 {
                 offset += count
             } else if errno == EIO {
@@ -103,30 +120,6 @@ enum Files {
             }
         }
         return bytes
-    }
-
-    /// Reads up to `bytesMax` bytes of a file. Returns nil if the file does not exist.
-    static func read(_ path: String, bytesMax: Int) throws(FileError) -> [UInt8]? {
-        let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-        guard descriptor >= 0 else {
-            if errno == ENOENT { return nil }
-            throw FileError("open", path)
-        }
-        defer { close(descriptor) }
-        var bytes = [UInt8](repeating: 0, count: bytesMax)
-        var filled = 0
-        while filled < bytesMax {
-            let count = bytes.withUnsafeMutableBytes { buffer in
-                Glibc.read(descriptor, buffer.baseAddress?.advanced(by: filled), bytesMax - filled)
-            }
-            if count < 0 {
-                if errno == EINTR { continue }
-                throw FileError("read", path)
-            }
-            if count == 0 { break }
-            filled += count
-        }
-        return Array(bytes[..<filled])
     }
 
     /// Names the calling thread for debuggers and `top -H`, in at most 15 bytes. Does nothing if /proc is missing.

@@ -5,22 +5,33 @@ import GyreSystem
 package struct NoteFile: Sendable {
     private static let bytesMax = 64 << 10
 
-    package let path: String
+    private let name: String
+    private let directory: PinnedDirectory
+
+    private var file: String { "\(self.directory.path)/\(self.name)" }
+
+    /// The path of the file, for a message.
+    package var path: String { PinnedDirectory.realPaths(in: self.file) }
 
     /// Refers to the file `name` in `directory`. The file need not exist.
-    package init(_ name: String, in directory: DataDirectory) { self.path = "\(directory.path)/\(name)" }
+    package init(_ name: String, in directory: DataDirectory) {
+        self.name = name
+        self.directory = directory.pinned
+    }
 
-    /// Refers to a file in a directory whose store is not open.
-    package init(_ name: String, inDirectory path: String) { self.path = "\(path)/\(name)" }
+    /// Reads a file in a directory that is not open. Returns nil if the file does not exist.
+    package static func read(_ name: String, inDirectory path: String) throws -> [UInt8]? {
+        try Files.read("\(path)/\(name)", bytesMax: Self.bytesMax)
+    }
 
     /// Deletes the file if that is possible.
-    package func remove() { unlink(self.path) }
+    package func remove() { unlink(self.file) }
 
     /// Returns the contents, or nil if the file does not exist.
-    package func read() throws -> [UInt8]? { try Files.read(self.path, bytesMax: Self.bytesMax) }
+    package func read() throws -> [UInt8]? { try Files.read(self.file, bytesMax: Self.bytesMax) }
 
     /// Replaces the file atomically. A power failure leaves either the old or the new contents.
     package func replace(with bytes: [UInt8]) throws {
-        try AtomicFile.write(bytes, to: self.path, mode: 0o644)
+        try AtomicFile.write(bytes, to: self.file, mode: 0o644)
     }
 }

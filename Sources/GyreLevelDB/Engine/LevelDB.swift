@@ -39,11 +39,15 @@ final class LevelDB: @unchecked Sendable {
         case recreatingManifest
     }
 
-    let path: String
+    /// The store's directory, through which all its files are reached.
+    let directory: PinnedDirectory
+    var path: String { self.directory.path }
+    /// Keeps the path of the spare file valid.
+    private let dataDirectory: PinnedDirectory?
     private let database: OpaquePointer
     private let options: OpaquePointer
     private let policy: OpaquePointer?
-    private let environment: OpaquePointer?
+    private let environment: OpaquePointer
     private let reads: OpaquePointer
     private let plainWrites: OpaquePointer
     private let syncedWrites: OpaquePointer
@@ -57,10 +61,20 @@ final class LevelDB: @unchecked Sendable {
     /// Opens or creates the database in the directory `path`.
     init(path: String, _ settings: LevelDBOptions, _ mode: Mode = .serving) throws(StorageFailure) {
         let isStrict = mode == .serving || mode == .salvaging
-        self.path = path
-        do throws(FileError) { self.bytesCutOff = isStrict ? try LogTail.cut(inDirectory: path) : 0 } catch {
-            throw StorageFailure("cannot open the store in \(path): \(error)")
-        }
+        let failurePrefix = "cannot open the store in \(PinnedDirectory.realPaths(in: path))"
+        do throws(FileError) {
+            try Files.makeDirectory(path, mode: 0o755)
+            self.directory = try PinnedDirectory(path)
+            self.bytesCutOff = isStrict ? try LogTail.cut(inDirectory: self.directory.path) : 0
+        } catch { throw StorageFailure("\(failurePrefix): \(error)") }
+        let path = self.directory.path
+        self.dataDirectory = settings.dataDirectory
+        // LevelDB's own environment would not make acknowledged writes durable, and would take a lost table for an empty one.
+        guard
+            let environment = gyre_log_env_create(
+                settings.logStep, Int32(settings.tableDescriptorsMax), settings.spareFile)
+        else { throw StorageFailure("\(failurePrefix): this program was linked with an unsupported build of LevelDB") }
+        self.environment = environment
         guard let options = leveldb_options_create(), let reads = leveldb_readoptions_create(),
             let plain = leveldb_writeoptions_create(), let synced = leveldb_writeoptions_create()
         else { throw StorageFailure("LevelDB could not allocate its options") }
@@ -79,9 +93,7 @@ final class LevelDB: @unchecked Sendable {
             self.filter = nil
             self.policy = nil
         }
-        self.environment = gyre_log_env_create(
-            settings.logStep, Int32(settings.tableDescriptorsMax), settings.spareFile)
-        if let environment = self.environment { leveldb_options_set_env(options, environment) }
+        leveldb_options_set_env(options, environment)
         leveldb_options_set_create_if_missing(options, 1)
         leveldb_options_set_paranoid_checks(options, isStrict ? 1 : 0)
         leveldb_options_set_write_buffer_size(options, settings.writeBufferBytes)
@@ -98,23 +110,23 @@ final class LevelDB: @unchecked Sendable {
         leveldb_writeoptions_set_sync(synced, 1)
         var error: UnsafeMutablePointer<CChar>?
         if mode == .recreatingManifest { leveldb_repair_db(options, path, &error) }
-        if let environment = self.environment, mode == .salvaging || mode == .skippingDamagedLog {
+        if mode == .salvaging || mode == .skippingDamagedLog {
             gyre_log_env_hold_compactions(environment, true)
         }
         guard error == nil, let database = leveldb_open(options, path, &error) else {
             let text = Self.taken(&error) ?? "no reason given"
             Self.release(options, reads, plain, synced, self.policy, self.environment)
-            throw StorageFailure("cannot open the store in \(path): \(text)")
+            throw StorageFailure("\(failurePrefix): \(text)")
         }
         self.database = database
-        if let environment = self.environment { gyre_log_env_set_waits(environment, mode == .serving) }
+        gyre_log_env_set_waits(self.environment, mode == .serving)
     }
 
     deinit {
         self.stopWaiting()
         // Closing waits for the compaction thread, so stop throttling that thread.
         self.setTablesBehind(true)
-        if let environment = self.environment { gyre_log_env_hold_compactions(environment, false) }
+        gyre_log_env_hold_compactions(self.environment, false)
         leveldb_close(self.database)
         self.recordDamage()
         Self.release(
@@ -139,15 +151,11 @@ final class LevelDB: @unchecked Sendable {
     /// Writes the batch atomically. With `isSynced`, the batch is durable when this returns.
     func write(_ batch: borrowing WriteBatch, isSynced: Bool) throws(StorageFailure) {
         var error: UnsafeMutablePointer<CChar>?
-        if let environment = self.environment { gyre_log_env_write_begins(environment) }
+        gyre_log_env_write_begins(self.environment)
         leveldb_write(self.database, isSynced ? self.syncedWrites : self.plainWrites, batch.raw, &error)
-        if let environment = self.environment { gyre_log_env_write_ends(environment) }
+        gyre_log_env_write_ends(self.environment)
         if let text = Self.taken(&error) { throw StorageFailure("a write to the store failed: \(text)") }
     }
-
-    /// Whether a synced write makes all earlier writes durable. This needs Gyre's `CLevelLog` environment, because
-    /// LevelDB's default environment closes a full log without a sync.
-    var syncsEarlierLogs: Bool { self.environment != nil }
 
     /// Makes all earlier writes durable. Any thread may call this.
     func sync() throws(StorageFailure) {
@@ -184,24 +192,23 @@ final class LevelDB: @unchecked Sendable {
 
     /// Makes writes fail instead of waiting when the disk is full, so that the database can be closed. Thread-safe.
     func stopWaiting() {
-        if let environment = self.environment { gyre_log_env_set_waits(environment, false) }
+        gyre_log_env_set_waits(self.environment, false)
     }
 
     /// Disables the throttling of the compaction thread if `isBehind` is true, and enables it otherwise. Thread-safe.
     func setTablesBehind(_ isBehind: Bool) {
-        if let environment = self.environment { gyre_log_env_set_behind(environment, isBehind) }
+        gyre_log_env_set_behind(self.environment, isBehind)
     }
 
     /// The bytes that the running compaction has written. At least as much is freed when it deletes its input.
-    var mergedBytes: UInt64 { self.environment.map { gyre_log_env_merged_bytes($0) } ?? 0 }
+    var mergedBytes: UInt64 { gyre_log_env_merged_bytes(self.environment) }
 
     /// The numbers of the tables in which a read has found damage. Thread-safe.
     var damagedTables: Set<UInt64> {
-        guard let environment = self.environment else { return [] }
-        let count = gyre_log_env_damaged_tables(environment, nil, 0)
+        let count = gyre_log_env_damaged_tables(self.environment, nil, 0)
         guard count > 0 else { return [] }
         var numbers = [UInt64](repeating: 0, count: count)
-        _ = gyre_log_env_damaged_tables(environment, &numbers, count)
+        _ = gyre_log_env_damaged_tables(self.environment, &numbers, count)
         return Set(numbers)
     }
 
@@ -209,10 +216,10 @@ final class LevelDB: @unchecked Sendable {
     func recordDamage() { try? StoreNotes(store: self.path).addDamagedTables(self.damagedTables) }
 
     /// Whether the current log has been deleted or truncated.
-    var hasLostLog: Bool { self.environment.map { gyre_log_env_has_lost_log($0) } ?? false }
+    var hasLostLog: Bool { gyre_log_env_has_lost_log(self.environment) }
 
     /// Whether the manifest has been deleted or truncated.
-    var hasLostManifest: Bool { self.environment.map { gyre_log_env_has_lost_manifest($0) } ?? false }
+    var hasLostManifest: Bool { gyre_log_env_has_lost_manifest(self.environment) }
 
     /// The sizes of the current tables, by number.
     var tableSizes: [UInt64: UInt64] {
@@ -264,9 +271,9 @@ final class LevelDB: @unchecked Sendable {
 
     /// Rewrites everything into as few tables as possible; blocks until done. For tests and measurements.
     func compact() {
-        if let environment = self.environment { gyre_log_env_write_begins(environment) }
+        gyre_log_env_write_begins(self.environment)
         leveldb_compact_range(self.database, nil, 0, nil, 0)
-        if let environment = self.environment { gyre_log_env_write_ends(environment) }
+        gyre_log_env_write_ends(self.environment)
     }
 
     /// The value of a LevelDB property, such as `leveldb.stats`, or nil if the name is unknown.
@@ -283,7 +290,7 @@ final class LevelDB: @unchecked Sendable {
             leveldb_free(text)
             error = nil
         }
-        return String(cString: text)
+        return PinnedDirectory.realPaths(in: String(cString: text))
     }
 
     /// Converts a buffer to `char *`. An empty buffer may have no address, which LevelDB accepts if the length is zero.
@@ -293,14 +300,14 @@ final class LevelDB: @unchecked Sendable {
 
     private static func release(
         _ options: OpaquePointer, _ reads: OpaquePointer, _ plain: OpaquePointer,
-        _ synced: OpaquePointer, _ policy: OpaquePointer?, _ environment: OpaquePointer?
+        _ synced: OpaquePointer, _ policy: OpaquePointer?, _ environment: OpaquePointer
     ) {
         leveldb_readoptions_destroy(reads)
         leveldb_writeoptions_destroy(plain)
         leveldb_writeoptions_destroy(synced)
         leveldb_options_destroy(options)
         if let policy { leveldb_filterpolicy_destroy(policy) }
-        if let environment { leveldb_env_destroy(environment) }
+        leveldb_env_destroy(environment)
     }
 }
 

@@ -51,7 +51,8 @@ extension LevelDBEngine {
             guard let gaps = try? GapDocument(decoding: body) else { throw StoreOpenError.record("lost records") }
             state.gaps = gaps
         }
-        // The truncated write may have been acknowledged, if the disk has damaged it since.
+        state.hasLostWrites = state.gaps.mustCompareAll
+        // A sector that the disk has lost can look like one that was never written.
         if database.bytesCutOff > 0 { state.gaps.mustCompareAll = true }
         try self.readDocuments(of: database, into: &state)
         return state
@@ -109,7 +110,9 @@ extension LevelDBEngine {
     /// A causal context that covers a lost dot would delete its value from the other replicas too
     /// (docs/internals/causality.md). Such a loss cannot be distinguished from a killed process, so every unclean
     /// shutdown counts.
-    static func beginIncarnation(_ database: LevelDB, _ options: LevelDBOptions, _ state: RecoveredState) throws
+    static func beginIncarnation(
+        of owner: NodeID, _ database: LevelDB, _ options: LevelDBOptions, _ state: RecoveredState
+    ) throws
         -> NodeID?
     {
         let mark = NodeRecord.unsynced
@@ -125,7 +128,7 @@ extension LevelDBEngine {
         }
         var author: NodeID?
         if isMarked || database.bytesCutOff > 0 {
-            let name = NodeID(rawValue: UInt64.random(in: 1...UInt64.max))
+            let name = owner.author(drawn: .random(in: 0...UInt64.max))
             batch.put(NodeRecord.author.key, NodeRecord.author.value(ByteBuffer(integer: name.rawValue)))
             author = name
         }

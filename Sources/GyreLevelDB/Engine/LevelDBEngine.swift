@@ -58,7 +58,14 @@ package final class LevelDBEngine: Sendable {
     /// The bytes that were truncated from the log at startup, because the previous process left a write incomplete.
     /// Usually zero.
     package var bytesCutOff: Int { self.database.bytesCutOff }
-    private let path: String
+    private var path: String { self.database.path }
+    private let scrubNanoseconds: Atomic<Int64>
+
+    /// The time in which all files are verified once, in nanoseconds. Thread-safe.
+    package var scrubPeriod: Int64 {
+        get { self.scrubNanoseconds.load(ordering: .relaxed) }
+        set { self.scrubNanoseconds.store(newValue, ordering: .relaxed) }
+    }
 
     /// The disk space that is available to this process, or nil if it cannot be determined. The output of a running
     /// compaction counts as free, up to `DiskRoom.compactionBytes`. Otherwise each compaction would make the disk seem
@@ -77,17 +84,17 @@ package final class LevelDBEngine: Sendable {
     package init(
         path: String, owner: NodeID, adopting: Bool = false, maySalvage: Bool = false, options: LevelDBOptions
     ) throws(StoreOpenError) {
-        self.path = path
         self.options = options
+        self.scrubNanoseconds = Atomic(options.scrubPeriod)
         self.cache = RecordCache(bytesMax: options.recordCacheBytes, largeBytesMax: options.largeCacheBytes)
-        self.values = ValueFiles(inDirectory: path)
+        do { self.database = try LevelDB(path: path, options) } catch { throw .store(error) }
+        self.values = ValueFiles(in: self.database.directory, isRewriting: options.rewritesValueFiles)
         do {
-            self.database = try LevelDB(path: path, options)
             var recovered = try Self.recover(self.database, owner, adopting, into: self.counters)
             self.treeLog = try self.database.openTreeLog(
                 &recovered, isWanted: options.logsTreeChanges, mustBeIntact: maySalvage)
             recovered.suspects = SetAside(in: Directories.parent(of: path)).suspects(of: recovered.gaps.salvages)
-            if let author = try Self.beginIncarnation(self.database, options, recovered) {
+            if let author = try Self.beginIncarnation(of: owner, self.database, options, recovered) {
                 recovered.author = author
                 recovered.isAuthorUnused = true
             }
@@ -99,18 +106,18 @@ package final class LevelDBEngine: Sendable {
             throw .store(error)
         } catch { throw .store(StorageFailure("\(error)")) }
         self.retireMissingValueFiles()
-        if StoreNotes(store: path).has(.damagedTables) { self.counters.noteDamagedFile("a table is damaged") }
+        if StoreNotes(store: self.path).has(.damagedTables) { self.counters.noteDamagedFile("a table is damaged") }
     }
 
     /// Opens a store for a `Survey`, without reading or writing anything.
     init(surveying path: String, options: LevelDBOptions, _ mode: LevelDB.Mode) throws(StorageFailure) {
-        self.path = path
         self.options = options
+        self.scrubNanoseconds = Atomic(options.scrubPeriod)
         self.cache = RecordCache(bytesMax: 0, largeBytesMax: 0)
-        self.values = ValueFiles(inDirectory: path)
         self.treeLog = nil
         self.recovered = RecoveredState()
         self.database = try LevelDB(path: path, options, mode)
+        self.values = ValueFiles(in: self.database.directory, isRewriting: false)
     }
 
     /// Keeps new value files from taking the numbers of missing ones, to which records still refer.

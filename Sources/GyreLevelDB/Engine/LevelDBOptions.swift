@@ -1,5 +1,6 @@
 import GyreBase
 import GyreStorage
+import GyreSystem
 
 /// Which failures an acknowledged write survives.
 package enum Durability: String, Sendable, CaseIterable {
@@ -56,8 +57,14 @@ package struct LevelDBOptions: Sendable {
     package var openFilesMax = 500
     /// The number of tables that keep a file descriptor. The others are opened for each read.
     package var tableDescriptorsMax = 500
+    /// The data directory that contains the store, if there is one.
+    var dataDirectory: PinnedDirectory?
     /// The path of a file that may be deleted when the disk is full, or an empty string.
-    package var spareFile = ""
+    var spareFile: String { self.dataDirectory.map { $0.path + "/spare" } ?? "" }
+    /// The time in which all files are read and verified once, in nanoseconds.
+    package var scrubPeriod: Int64 = 86_400_000_000_000
+    /// Whether the space in value files is freed by rewriting them. By default this is done on btrfs.
+    var rewritesValueFiles: Bool?
     /// Whether blocks are compressed with Snappy.
     ///
     /// Snappy makes no clear difference in speed, and values are often compressed already.

@@ -7,6 +7,8 @@ extension StorageFailure {
         "make sure that all other nodes are up, then move the store directory away and restart the node, "
         + "which gets a new identity and is rebuilt from the other nodes"
 
+    static let displaced = StorageFailure("the data directory or its store was moved, deleted or covered by a mount")
+
     /// Whether a file of the store is damaged, as opposed to inaccessible.
     package var isCorruption: Bool {
         self.description.contains("Corruption") || self.description.contains("is corrupt")
@@ -17,6 +19,10 @@ extension StorageFailure {
     package var advice: String {
         func names(_ codes: Int32...) -> Bool {
             codes.contains { self.description.contains(String(cString: strerror($0))) }
+        }
+        if self == .displaced {
+            return
+                "the node has changed nothing at that path: make sure that --data leads to the right directory, then start the node again"
         }
         if names(ENOSPC, EDQUOT) {
             return "no data is lost: free some disk space without moving the store, then restart the node"

@@ -36,6 +36,7 @@ package final class StorageThreads: Sendable {
 
     /// The store; its reads and scans may be called from any thread.
     package let engine: LevelDBEngine
+    private let directory: DataDirectory?
     private let writes = Mailbox()
     private let reads = Mailbox()
     private let longWrites = RequestQueue()
@@ -69,16 +70,20 @@ package final class StorageThreads: Sendable {
     /// `onFailure` is called at most once, when a write, a sync or a read fails. Nothing is answered after that, and
     /// the process must exit. The callbacks run on storage threads and must not block.
     ///
+    /// If the store is in a `directory`, that is watched too.
+    ///
     /// `mayRead` provides backpressure. It receives the bytes of the records that were just delivered. While it returns
     /// false, reads pause and it is polled with zero.
     package init(
-        _ engine: LevelDBEngine, mayRead: @escaping @Sendable (Int) -> Bool = { _ in true },
+        _ engine: LevelDBEngine, in directory: DataDirectory? = nil,
+        mayRead: @escaping @Sendable (Int) -> Bool = { _ in true },
         onStaged: @escaping @Sendable ([StorageReply]) -> Void = { _ in },
         onAlarm: @escaping @Sendable (StoreAlarm) -> Void = { _ in },
         onReplies: @escaping @Sendable ([StorageReply]) -> Void,
         onFailure: @escaping @Sendable (StorageFailure) -> Void
     ) throws(StorageFailure) {
         self.engine = engine
+        self.directory = directory
         self.mayRead = mayRead
         (self.onStaged, self.onReplies) = (onStaged, onReplies)
         self.onFailure = onFailure
@@ -139,8 +144,9 @@ package final class StorageThreads: Sendable {
             if place == threads.count - 1 { self.engine.database.setTablesBehind(true) }
             pthread_join(thread, nil)
         }
-        guard !threads.isEmpty, !self.hasFailed.load(ordering: .relaxed) else { return }
-        if self.engine.options.flushesAtClose || self.engine.database.hasLostLog { self.engine.emptyLog() }
+        guard !threads.isEmpty else { return }
+        var watch = StoreWatch(self.engine, in: self.directory)
+        watch.finish(isIntact: !self.hasFailed.load(ordering: .relaxed))
     }
 
     // MARK: - On the writer's thread
@@ -430,7 +436,7 @@ package final class StorageThreads: Sendable {
     // MARK: - On the thread that watches the files
 
     private func watchFiles() {
-        var watch = StoreWatch(self.engine)
+        var watch = StoreWatch(self.engine, in: self.directory)
         var none: [StorageRequest] = []
         do throws(StorageFailure) {
             repeat {

@@ -169,7 +169,7 @@ package struct CommitWriter: ~Copyable {
     /// Whether the current commit, which consists of the requests in `range`, must be synced before it is acknowledged.
     private func awaitsSync(_ requests: [StorageRequest], in range: Range<Int>) -> Bool {
         guard self.engine.options.durability == .always else { return false }
-        guard requests.arePreparedMerges(in: range), self.engine.database.syncsEarlierLogs else { return true }
+        guard requests.arePreparedMerges(in: range) else { return true }
         // Changes to value files need a sync: the log must not refer to a value that is not on disk, and the space of a
         // replaced value is later freed without a further sync.
         return self.values.hasChanges

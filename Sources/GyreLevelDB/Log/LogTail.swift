@@ -13,6 +13,9 @@ import GyreSystem
 /// not open. A value may contain bytes that resemble the start of a write, so a later write counts only if its sequence
 /// number is plausible.
 ///
+/// A last record that is invalid was torn only if one of its sectors was never written, and so has only zeros. Otherwise
+/// the disk has damaged it, which `StoreRepair` records as a gap.
+///
 /// LevelDB describes the format of logs in `doc/log_format.md`, and the format of writes in `db/write_batch.cc`.
 enum LogTail {
     /// The size of a log block. Records never cross a block boundary.
@@ -42,11 +45,27 @@ enum LogTail {
         let end: Int
     }
 
-    private enum Verdict {
-        /// The last whole write ends here.
-        case ends(at: Int)
-        /// The record here is invalid, although it had been synced.
-        case damaged(at: Int)
+    /// The smallest unit that a disk writes completely or not at all.
+    private static let sectorBytes = 512
+
+    /// What follows the valid records of a log.
+    enum Ending {
+        /// Nothing, or a write that never reached the disk completely and so was never acknowledged.
+        case intact
+        /// A write that was completely on the disk, and may have been acknowledged.
+        case corruptLastWrite
+        /// An invalid record, followed by a write which shows that it had been synced.
+        case corrupt
+    }
+
+    struct Contents {
+        let ending: Ending
+        /// Where the last valid record ends.
+        let validBytes: Int
+        /// Where the last complete write ends.
+        let writtenBytes: Int
+        /// The sequence numbers of the complete writes; nil if there are none.
+        let sequenceNumbers: Range<UInt64>?
     }
 
     private struct WriteHead {
@@ -70,16 +89,16 @@ enum LogTail {
     /// Truncates every log in the directory after its last complete write. A directory without logs is not an error.
     /// Returns the number of bytes that were removed, not counting trailing zeros.
     static func cut(inDirectory path: String) throws(FileError) -> Int {
-        guard let directory = opendir(path) else { return 0 }
-        defer { closedir(directory) }
         var remains = 0
-        while let entry = readdir(directory) {
-            let name = withUnsafePointer(to: &entry.pointee.d_name) { name in
-                name.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
-            }
-            if name.hasSuffix(".log") { remains += try self.cut(path + "/" + name) }
+        for name in Files.names(inDirectory: path) where name.hasSuffix(".log") {
+            remains += try self.cut(path + "/" + name)
         }
         return remains
+    }
+
+    /// Reads a log. Returns nil if it does not exist.
+    static func contents(ofFile path: String) throws(FileError) -> Contents? {
+        try Files.read(path, bytesMax: self.logBytesMax)?.withUnsafeBytes { self.contents(of: $0) }
     }
 
     private static func cut(_ path: String) throws(FileError) -> Int {
@@ -92,23 +111,18 @@ enum LogTail {
         guard count > 0, count <= self.logBytesMax else { return 0 }
         // The log is read instead of mapped, so that an unreadable sector causes an error and not a signal.
         let bytes = try Files.read(path, bytesMax: count) ?? []
-        let end: Int
-        switch bytes.withUnsafeBytes({ self.verdict(on: $0) }) {
-        case .ends(let position): end = position
-        case .damaged(let position):
-            // LevelDB would silently skip a record whose length is zero or reaches beyond the end of the file.
-            throw FileError("recover", path, because: "the log is corrupt: synced writes at byte \(position) are lost")
+        let contents = bytes.withUnsafeBytes { self.contents(of: $0) }
+        // LevelDB would silently skip a record whose length is zero or reaches beyond the end of the file.
+        guard contents.ending != .corrupt else {
+            throw FileError(
+                "recover", path, because: "the log is corrupt: synced writes at byte \(contents.validBytes) are lost")
         }
+        let end = contents.writtenBytes
         guard end < count else { return 0 }
         let remains = bytes[end...].lastIndex { $0 != 0 }.map { $0 + 1 - end } ?? 0
         guard ftruncate(descriptor, off_t(end)) == 0 else { throw FileError("truncate", path) }
         guard fsync(descriptor) == 0 else { throw FileError("sync", path) }
         return remains
-    }
-
-    /// The length of the log without its torn write. For a corrupt log, this is the full length.
-    static func end(of log: UnsafeRawBufferPointer) -> Int {
-        if case .ends(let position) = self.verdict(on: log) { position } else { log.count }
     }
 
     /// The contents of the complete writes of a log that is not preallocated, such as the manifest. Returns nil if
@@ -132,18 +146,18 @@ enum LogTail {
         guard position + self.headBytes <= log.count, log[position...].contains(where: { $0 != 0 }) else {
             return writes
         }
-        let length = Int(log[position + 4]) | Int(log[position + 5]) << 8
+        let length = self.length(at: position, in: log)
+        guard self.fitsBlock(length, at: position) else { return nil }
         let isFollowed = (position + 1..<log.count).contains { self.record(at: $0, in: log) != nil }
         return position + self.headBytes + length > log.count && !isFollowed ? writes : nil
     }
 
-    private static func verdict(on log: UnsafeRawBufferPointer) -> Verdict {
+    static func contents(of log: UnsafeRawBufferPointer) -> Contents {
         var position = 0
         var whole = 0
         var isWithin = false
-        /// The sequence number of the first change after the last complete write.
-        var number: UInt64?
-        var next: UInt64?
+        var numbers: Range<UInt64>?
+        var current: WriteHead?
         while true {
             let left = self.blockBytes - position % self.blockBytes
             if left < self.headBytes {
@@ -151,25 +165,51 @@ enum LogTail {
                 continue
             }
             guard let record = self.record(at: position, in: log), record.kind.begins != isWithin else { break }
-            if record.kind.begins { next = self.head(of: record, in: log).map { $0.number &+ UInt64($0.count) } }
+            if record.kind.begins { current = self.head(of: record, in: log) }
             position = record.end
             isWithin = record.kind == .first || record.kind == .middle
             guard !isWithin else { continue }
             whole = position
-            if let next { number = next }
+            guard let current else { continue }
+            let first = numbers?.lowerBound ?? current.number
+            numbers = first..<max(first, current.number &+ UInt64(current.count))
         }
-        return self.wasSynced(at: position, number: number, in: log) ? .damaged(at: position) : .ends(at: whole)
+        let ending: Ending =
+            self.wasSynced(at: position, number: numbers?.upperBound, in: log)
+            ? .corrupt : self.isTorn(at: position, in: log) ? .intact : .corruptLastWrite
+        return Contents(ending: ending, validBytes: position, writtenBytes: whole, sequenceNumbers: numbers)
+    }
+
+    /// Whether a part of the invalid record at `position` never reached the disk.
+    private static func isTorn(at position: Int, in log: UnsafeRawBufferPointer) -> Bool {
+        guard position + self.headBytes <= log.count else { return true }
+        let length = self.length(at: position, in: log)
+        // A damaged length could extend the record into the zeros that follow it.
+        if (0..<16).contains(where: { self.record(at: position, length: length ^ 1 << $0, in: log) != nil }) {
+            return false
+        }
+        let end = position + self.headBytes + (self.fitsBlock(length, at: position) ? length : 0)
+        guard end <= log.count else { return true }
+        return stride(from: position - position % self.sectorBytes, to: end, by: self.sectorBytes).contains { sector in
+            log[max(sector, position)..<min(sector + self.sectorBytes, log.count)].allSatisfy { $0 == 0 }
+        }
+    }
+
+    private static func length(at position: Int, in log: UnsafeRawBufferPointer) -> Int {
+        Int(log[position + 4]) | Int(log[position + 5]) << 8
+    }
+
+    private static func fitsBlock(_ length: Int, at position: Int) -> Bool {
+        position % self.blockBytes + self.headBytes + length <= self.blockBytes
     }
 
     /// The record at `position`, or nil if there is no valid record with a correct checksum.
-    private static func record(at position: Int, in log: UnsafeRawBufferPointer) -> Record? {
+    private static func record(at position: Int, length: Int? = nil, in log: UnsafeRawBufferPointer) -> Record? {
         guard position + self.headBytes <= log.count else { return nil }
         guard let kind = Kind(rawValue: log[position + 6]) else { return nil }
-        let length = Int(log[position + 4]) | Int(log[position + 5]) << 8
+        let length = length ?? self.length(at: position, in: log)
         let end = position + self.headBytes + length
-        guard end <= log.count, position % self.blockBytes + self.headBytes + length <= self.blockBytes else {
-            return nil
-        }
+        guard end <= log.count, self.fitsBlock(length, at: position) else { return nil }
         let noted = log.loadUnaligned(fromByteOffset: position, as: UInt32.self)
         let checked = UnsafeRawBufferPointer(rebasing: log[(position + 6)..<end])
         guard UInt32(littleEndian: noted) == CRC32C.masked(CRC32C.of(checked)) else { return nil }

@@ -30,7 +30,7 @@ extension LevelDB {
     {
         let stored = self.storedTreeLog(&state.trees)
         let isIntact = self.damagedTables.isEmpty
-        if mustBeIntact, !isIntact { throw StorageFailure("a table of the store in \(self.path) is corrupt") }
+        if mustBeIntact, !isIntact { throw StorageFailure("a table of the store is corrupt") }
         // Damage may hide the end of the log.
         if let stored, isWanted, isIntact { return stored }
         state.trees = RecoveredTrees()

@@ -22,9 +22,14 @@ struct Manifest {
     /// The oldest log whose writes are not in a table yet. It is 0 in a store that was never opened.
     private(set) var logNumber: UInt64 = 0
 
+    /// The highest sequence number that had been written at the last edit.
+    private(set) var lastSequence: UInt64 = 0
+    let editCount: Int
+
     /// Returns nil if the manifest is damaged. Like LevelDB, it ignores an incomplete last record.
     init?(_ bytes: [UInt8]) {
         guard let edits = bytes.withUnsafeBytes({ LogTail.writes(in: $0) }) else { return nil }
+        self.editCount = edits.count
         var seen: Set<Tag> = []
         for edit in edits {
             var reader = LevelDBReader(edit[...])
@@ -51,7 +56,10 @@ struct Manifest {
     private mutating func apply(_ tag: Tag, _ reader: inout LevelDBReader) -> Bool {
         switch tag {
         case .comparator: return reader.counted() != nil
-        case .nextFileNumber, .lastSequence, .previousLogNumber: return reader.varint() != nil
+        case .nextFileNumber, .previousLogNumber: return reader.varint() != nil
+        case .lastSequence:
+            guard let number = reader.varint(), number < .max else { return false }
+            self.lastSequence = number
         case .compactPointer: return reader.varint() != nil && reader.counted() != nil
         case .logNumber:
             guard let number = reader.varint() else { return false }

@@ -20,6 +20,9 @@ struct SetAside: Sendable {
 
     func path(_ number: UInt32) -> String { "\(self.directory)/\(Self.prefix)\(number)" }
 
+    /// The path of a directory, for a message.
+    func realPath(_ number: UInt32) -> String { PinnedDirectory.realPaths(in: self.path(number)) }
+
     var nextNumber: UInt32 { (self.numbers.last ?? 0) &+ 1 }
 
     /// How many directories were changed within the last `seconds`.
@@ -38,9 +41,15 @@ struct SetAside: Sendable {
             let target = "\(self.path(number))/\(name)"
             guard link(source, target) != 0, errno != ENOENT, errno != EEXIST else { continue }
             // The file system has no hard links, or the store is a mount of its own.
-            try AtomicFile.write(try Files.readAll(source) ?? [], to: target, mode: 0o644)
+            try self.copy(name, of: store, in: number)
         }
         try Directories.sync(self.path(number))
+    }
+
+    /// Keeps a copy of a file that is about to be changed in place.
+    func copy(_ name: String, of store: String, in number: UInt32) throws(FileError) {
+        try Files.makeDirectory(self.path(number))
+        try AtomicFile.write(try Files.read("\(store)/\(name)") ?? [], to: "\(self.path(number))/\(name)", mode: 0o644)
     }
 
     /// Moves a file or directory into the directory `number`.
@@ -48,7 +57,7 @@ struct SetAside: Sendable {
         try Files.makeDirectory(self.path(number))
         if rename(source, "\(self.path(number))/\(name)") != 0 {
             guard errno == EXDEV, !Files.isDirectory(source) else { throw FileError("rename", source) }
-            try AtomicFile.write(try Files.readAll(source) ?? [], to: "\(self.path(number))/\(name)", mode: 0o644)
+            try AtomicFile.write(try Files.read(source) ?? [], to: "\(self.path(number))/\(name)", mode: 0o644)
             guard unlink(source) == 0 else { throw FileError("delete", source) }
         }
         try Directories.sync(self.path(number))
@@ -58,7 +67,7 @@ struct SetAside: Sendable {
     /// The suspects of these salvages. An operator may have deleted them.
     func suspects(of salvages: [UInt32]) -> [SuspectRecord] {
         salvages.flatMap { number -> [SuspectRecord] in
-            guard let bytes = try? Files.readAll(self.path(number) + "/plan") else { return [] }
+            guard let bytes = try? Files.read(self.path(number) + "/plan") else { return [] }
             return (try? SalvagePlan(decoding: ByteBuffer(bytes: bytes)))?.suspects ?? []
         }
     }

@@ -17,6 +17,10 @@ struct StoreNotes {
         case acceptLoss = "ACCEPT-LOSS"
         /// Another member has shown that the store is an outdated copy.
         case behind = "BEHIND"
+        /// The store is an outdated copy, and must be set aside.
+        case putBack = "PUT-BACK"
+        /// The last write of a log was corrupt, and no gap has been recorded for it yet.
+        case lostWrite = "LOST-WRITE"
         /// The store is an outdated copy, but must be kept.
         case keepOutdated = "OUTDATED"
     }
@@ -28,7 +32,7 @@ struct StoreNotes {
 
     /// The numbers in a note. An unreadable note has none.
     func numbers(in name: Name) -> Set<UInt64> {
-        let bytes = (try? Files.readAll(self.path(name))) ?? []
+        let bytes = (try? Files.read(self.path(name))) ?? []
         return Set(String(decoding: bytes, as: UTF8.self).split(separator: "\n").compactMap { UInt64($0) })
     }
 

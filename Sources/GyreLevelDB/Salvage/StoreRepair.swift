@@ -12,8 +12,10 @@ enum StoreRepairError: Error {
 
 /// What was done to a store before it was opened.
 package enum StoreRepairEvent: Hashable, Sendable {
-    /// The file `CURRENT` was missing or wrong, and was written again.
-    case restoredCurrent
+    /// The manifest or the file `CURRENT` was missing or damaged, and was written again.
+    case restoredFile(String)
+    /// The last write of the log was corrupt, so any key may be outdated.
+    case lostLastWrite
     /// Damaged tables were replaced. The originals are in the directory `keptIn`.
     case salvaged(tables: [String], keptIn: String)
     /// The store was opened with what is readable, as an operator has requested.
@@ -31,16 +33,18 @@ struct StoreRepair {
     /// The directory into which LevelDB moves files when it recreates the manifest.
     private static let lostDirectory = "lost"
 
-    private let store: String
-    private let options: LevelDBOptions
-    private let notes: StoreNotes
-    private let setAside: SetAside
-    private(set) var events: [StoreRepairEvent] = []
+    let store: String
+    let options: LevelDBOptions
+    let notes: StoreNotes
+    let manifests: ManifestFiles
+    let setAside: SetAside
+    var events: [StoreRepairEvent] = []
 
     init(directory: String, options: LevelDBOptions) {
         self.store = directory + "/store"
         self.options = options
         self.notes = StoreNotes(store: self.store)
+        self.manifests = ManifestFiles(store: self.store)
         self.setAside = SetAside(in: directory)
     }
 
@@ -64,8 +68,14 @@ struct StoreRepair {
                 self.events.append(.postponed(reason: failure.description))
             }
         }
+        if self.notes.has(.lostWrite) {
+            try self.files(beforeGaps)
+            try self.write(try self.plan { survey throws(StoreRepairError) in try survey.makePlanForLostWrite() })
+            try self.files { () throws(FileError) in try self.notes.remove(.lostWrite) }
+            self.events.append(.lostLastWrite)
+        }
         if self.notes.has(.keepOutdated) {
-            try self.keepOutdated()
+            try self.write(try self.plan { survey throws(StoreRepairError) in try survey.makePlanForOutdatedStore() })
             try self.files { () throws(FileError) in
                 try self.notes.remove(.behind)
                 try self.notes.remove(.keepOutdated)
@@ -74,12 +84,12 @@ struct StoreRepair {
         }
     }
 
-    private func files<Result>(_ body: () throws(FileError) -> Result) throws(StoreRepairError) -> Result {
+    func files<Result>(_ body: () throws(FileError) -> Result) throws(StoreRepairError) -> Result {
         do { return try body() } catch { throw .failed(StorageFailure("\(error)")) }
     }
 
     private func read(_ name: String) throws(StoreRepairError) -> [UInt8]? {
-        try self.files { () throws(FileError) in try Files.readAll("\(self.store)/\(name)") }
+        try self.files { () throws(FileError) in try Files.read("\(self.store)/\(name)") }
     }
 
     private func open(_ mode: LevelDB.Mode) throws(StoreRepairError) -> LevelDBEngine {
@@ -88,49 +98,7 @@ struct StoreRepair {
         }
     }
 
-    // MARK: - The files
-
-    /// Verifies that the manifest is intact and that the files it names exist. Missing tables become damaged ones.
-    private mutating func checkFiles(requiresLog: Bool = true) throws(StoreRepairError) -> Manifest {
-        let names = Files.names(inDirectory: self.store)
-        let name = try self.manifestName(among: names)
-        guard let manifest = try self.read(name).flatMap(Manifest.init) else { throw .unusable("\(name) is damaged") }
-        let tables = Manifest.numbers(".ldb", among: names)
-        let missing = Set(manifest.tables.keys).subtracting(tables)
-        let hasOthers = !tables.isSubset(of: manifest.tables.keys)
-        let lacksLog =
-            manifest.logNumber > 0 && !Manifest.numbers(".log", among: names).contains(manifest.logNumber)
-            && !self.notes.numbers(in: .emptyLog).contains(manifest.logNumber)
-        // Files that have been replaced by others show that the manifest has lost its last edits.
-        if hasOthers, !missing.isEmpty || lacksLog { throw .unusable("\(name) does not match the store's files") }
-        if lacksLog, requiresLog {
-            throw .unusable("the log \(Manifest.fileName(manifest.logNumber, ".log")) is missing")
-        }
-        let sizes = manifest.tables.filter { Files.size(self.tablePath($0.key)) != UInt64($0.value.bytes) }
-        try self.files { () throws(FileError) in
-            try self.notes.addDamagedTables(Set(sizes.keys))
-            // LevelDB refuses to open without the file, but treats an empty one as damaged.
-            for number in missing { try AtomicFile.write([], to: self.tablePath(number), mode: 0o644) }
-        }
-        return manifest
-    }
-
-    private mutating func manifestName(among names: [String]) throws(StoreRepairError) -> String {
-        let manifests = names.filter { $0.hasPrefix("MANIFEST-") }
-        let current = try self.read("CURRENT")
-        if let name = manifests.first(where: { Array(($0 + "\n").utf8) == current }) { return name }
-        guard !manifests.isEmpty else { throw .unusable("the manifest is missing") }
-        guard manifests.count == 1, self.options.repairsItself || self.notes.has(.acceptLoss) else {
-            throw .unusable("the file CURRENT is missing or damaged")
-        }
-        try self.files { () throws(FileError) in
-            try AtomicFile.write(Array((manifests[0] + "\n").utf8), to: self.store + "/CURRENT", mode: 0o644)
-        }
-        self.events.append(.restoredCurrent)
-        return manifests[0]
-    }
-
-    private func tablePath(_ number: UInt64, _ suffix: String = ".ldb") -> String {
+    func tablePath(_ number: UInt64, _ suffix: String = ".ldb") -> String {
         "\(self.store)/\(Manifest.fileName(number, suffix))"
     }
 
@@ -144,6 +112,7 @@ struct StoreRepair {
             candidates.formUnion(manifest.tables.keys)
         }
         let number = acceptsLoss ? self.setAside.numbers.last ?? 1 : self.setAside.nextNumber
+        try self.mendTables(candidates, of: manifest, number)
         guard let plan = try self.plan(number, candidates, of: manifest, acceptsLoss: acceptsLoss) else {
             return try self.files { () throws(FileError) in try self.notes.remove(.damagedTables) }
         }
@@ -159,6 +128,29 @@ struct StoreRepair {
         try self.execute(plan)
     }
 
+    /// Replaces the damaged tables that have lost no entry, so that the survey can read them.
+    private mutating func mendTables(_ candidates: Set<UInt64>, of manifest: Manifest, _ number: UInt32)
+        throws(StoreRepairError)
+    {
+        for table in candidates.sorted() {
+            guard let patched = try self.patch(table, of: manifest), patched.lostRanges.isEmpty else { continue }
+            let name = Manifest.fileName(table, ".ldb")
+            try self.files { () throws(FileError) in
+                try self.setAside.keep([name], of: self.store, in: number)
+                try AtomicFile.write(patched.bytes, to: self.tablePath(table), mode: 0o644)
+            }
+            self.events.append(.salvaged(tables: [name], keptIn: self.setAside.realPath(number)))
+        }
+    }
+
+    /// Returns nil if the table is intact, or is not part of the store.
+    private func patch(_ table: UInt64, of manifest: Manifest) throws(StoreRepairError) -> PatchedTable? {
+        guard let known = manifest.tables[table], let original = try self.read(Manifest.fileName(table, ".ldb")) else {
+            return nil
+        }
+        return PatchedTable(original, known)
+    }
+
     /// Writes the patched copies and returns the plan, or nil if no table is damaged after all.
     private func plan(_ number: UInt32, _ candidates: Set<UInt64>, of manifest: Manifest, acceptsLoss: Bool)
         throws(StoreRepairError) -> SalvagePlan?
@@ -172,10 +164,7 @@ struct StoreRepair {
         // The survey reads other tables too, and may find more damage.
         repeat {
             for table in pending.sorted() {
-                guard let known = manifest.tables[table],
-                    let original = try self.read(Manifest.fileName(table, ".ldb")),
-                    let patched = PatchedTable(original, known)
-                else { continue }
+                guard let patched = try self.patch(table, of: manifest) else { continue }
                 try self.files { () throws(FileError) in
                     try AtomicFile.write(patched.bytes, to: self.tablePath(table, ".patched"), mode: 0o644)
                 }
@@ -225,7 +214,7 @@ struct StoreRepair {
         }
         guard !plan.tables.isEmpty else { return }
         let names = plan.tables.map { Manifest.fileName($0, ".ldb") }
-        self.events.append(.salvaged(tables: names, keptIn: self.setAside.path(plan.number)))
+        self.events.append(.salvaged(tables: names, keptIn: self.setAside.realPath(plan.number)))
     }
 
     private func write(_ plan: SalvagePlan) throws(StoreRepairError) {
@@ -245,10 +234,14 @@ struct StoreRepair {
         let number = self.setAside.nextNumber
         let lost = "\(self.store)/\(Self.lostDirectory)"
         // Value files are changed in place, so a link would not preserve them. They lose nothing here.
-        let names = Files.names(inDirectory: self.store).filter {
-            $0.hasSuffix(".log") || $0.hasPrefix("MANIFEST-") || $0 == "CURRENT"
+        let names = Files.names(inDirectory: self.store).filter { $0.hasSuffix(".log") || ManifestFiles.includes($0) }
+        try self.files { () throws(FileError) in
+            try self.setAside.keep(names, of: self.store, in: number)
+            // LevelDB would give up the rest of a log at an unreadable sector.
+            for path in names.filter({ $0.hasSuffix(".log") }).map({ "\(self.store)/\($0)" }) {
+                try AtomicFile.write(try Files.read(path) ?? [], to: path, mode: 0o644)
+            }
         }
-        try self.files { () throws(FileError) in try self.setAside.keep(names, of: self.store, in: number) }
         let hasManifest = try self.hasUsableManifest()
         if Files.exists(lost) || !hasManifest {
             let tables = Files.names(inDirectory: self.store).filter { $0.hasSuffix(".ldb") }
@@ -257,13 +250,14 @@ struct StoreRepair {
                 // The directory exists until the compaction has ended, so that an interrupted one is repeated.
                 try Files.makeDirectory(lost)
             }
+            self.manifests.removeMirrors(except: nil)
             try self.open(.recreatingManifest).compact()
             try self.files { () throws(FileError) in try self.setAside.move(lost, to: Self.lostDirectory, in: number) }
         }
         // Opening turns the readable part of the log into a table.
         _ = try self.open(.skippingDamagedLog)
         try self.salvage(try self.checkFiles(), acceptsLoss: true) {}
-        self.events.append(.acceptedLoss(keptIn: self.setAside.path(number)))
+        self.events.append(.acceptedLoss(keptIn: self.setAside.realPath(number)))
     }
 
     private mutating func hasUsableManifest() throws(StoreRepairError) -> Bool {
@@ -274,12 +268,12 @@ struct StoreRepair {
         return true
     }
 
-    private func keepOutdated() throws(StoreRepairError) {
-        func plan() throws(StoreRepairError) -> SalvagePlan {
-            var survey = Survey(of: try self.open(.salvaging), lostRanges: [], acceptsLoss: false)
-            return try survey.makePlanForOutdatedStore()
-        }
-        try self.write(try plan())
+    /// Makes a plan for a store whose tables are intact.
+    private func plan(with make: (inout Survey) throws(StoreRepairError) -> SalvagePlan) throws(StoreRepairError)
+        -> SalvagePlan
+    {
+        var survey = Survey(of: try self.open(.salvaging), lostRanges: [], acceptsLoss: false)
+        return try make(&survey)
     }
 }
 

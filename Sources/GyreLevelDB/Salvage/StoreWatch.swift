@@ -8,13 +8,18 @@ import Synchronization
 package enum StoreAlarm: Hashable, Sendable {
     /// Tables or the manifest are damaged or missing. Only reopening the store repairs them.
     case mustReopen(reason: String)
-    /// The log was deleted or truncated. Its writes were still in memory, and have been saved.
+    /// The log was deleted or damaged. Its writes were still in memory, and have been saved.
     case logReplaced
+    /// The file with this name was deleted or damaged, and has been written again.
+    case fileRestored(String)
+    /// A deleted file cannot be written again yet, so only this process has its contents.
+    case fileUnsaved(String, reason: String)
     /// A value file is missing or truncated. It contained records with these tokens.
     case lostValues(file: String, [Token])
 }
 
-/// Looks for damage that no request would notice in time. Confined to the `gyre-watch` thread.
+/// Looks for damage that no request would notice in time, and saves what only the process still has. Confined to one
+/// thread.
 struct StoreWatch {
     /// The pause between two checks, in nanoseconds.
     static let interval: Int64 = 250_000_000
@@ -23,79 +28,101 @@ struct StoreWatch {
     private static let restFactor: Int64 = 200
 
     private let engine: LevelDBEngine
+    private let directory: DataDirectory?
+    private var scrub: FileScrub
+    private var values: ValueWatch
+    private var deleted = DeletedFiles()
     private var filesDueAt: Int64 = 0
     private var hasAskedToReopen = false
-    /// For each lost value file, the offset from which its records have not been reported.
-    private var reportedOffsets: [UInt64: UInt64] = [:]
+    /// The number of commits when the node's records were last copied.
+    private var copiedCommits: UInt64?
 
-    init(_ engine: LevelDBEngine) { self.engine = engine }
+    init(_ engine: LevelDBEngine, in directory: DataDirectory?) {
+        self.engine = engine
+        self.directory = directory
+        self.scrub = FileScrub(engine)
+        self.values = ValueWatch(engine)
+    }
 
+    private var database: LevelDB { self.engine.database }
+
+    private var isDisplaced: Bool { self.database.directory.isDisplaced || self.directory?.pinned.isDisplaced == true }
+
+    /// Throws if the node must stop, because its next start would open another store than this one.
     mutating func check() throws(StorageFailure) -> [StoreAlarm] {
+        guard !self.isDisplaced else { throw .displaced }
         var alarms: [StoreAlarm] = []
-        let database = self.engine.database
-        if database.hasLostLog {
-            database.flush()
+        let findings = self.scrub.step()
+        if self.database.hasLostLog || findings.hasDamagedLog {
+            self.database.flush()
             // A sync reports a flush that has failed.
-            try database.sync()
+            try self.database.sync()
             alarms.append(.logReplaced)
         }
-        var damaged = database.damagedTables
-        let began = Mailbox.clock
-        if began >= self.filesDueAt {
-            damaged.formUnion(self.incompleteTables())
-            alarms += self.lostValues()
-            let setAside = SetAside(in: Directories.parent(of: database.path))
-            self.engine.counters.setAsideCount.store(setAside.numbers.count, ordering: .relaxed)
-            let ended = Mailbox.clock
-            self.filesDueAt = ended + max(Self.filesInterval, (ended - began) * Self.restFactor)
+        // A failure is retried when the file is due again.
+        if findings.includesLogs, (try? self.directory?.identityFile.restore()) == true {
+            alarms.append(.fileRestored("identity.json"))
+        }
+        var damaged = self.database.damagedTables
+        if let table = findings.damagedTable { damaged.insert(table) }
+        // A restart closes the descriptors of deleted files, so they are saved first.
+        let mustReopen = !damaged.isEmpty || findings.hasDamagedManifest || self.database.hasLostManifest
+        if Mailbox.clock >= self.filesDueAt || mustReopen && !self.hasAskedToReopen {
+            alarms += self.checkFiles(damaged: &damaged)
         }
         // If the note cannot be written, the next incarnation finds the damage again.
-        try? StoreNotes(store: database.path).addDamagedTables(damaged)
-        guard !self.hasAskedToReopen, let reason = self.reasonToReopen(damaged) else { return alarms }
+        try? StoreNotes(store: self.database.path).addDamagedTables(damaged)
+        guard !self.hasAskedToReopen, self.deleted.isEmpty, mustReopen || !damaged.isEmpty else { return alarms }
+        let reason =
+            "the \(damaged.min().map { "table \(Manifest.fileName($0, ".ldb"))" } ?? "manifest") is damaged or missing"
         self.hasAskedToReopen = true
         self.engine.counters.noteDamagedFile(reason)
         return alarms + [.mustReopen(reason: reason)]
     }
 
-    private func reasonToReopen(_ damaged: Set<UInt64>) -> String? {
-        if let table = damaged.min() { return "the table \(Manifest.fileName(table, ".ldb")) is damaged or missing" }
-        return self.engine.database.hasLostManifest ? "the manifest was deleted or truncated" : nil
+    /// Saves what would be lost with the process. Nothing may be written to the store afterward.
+    mutating func finish(isIntact: Bool) {
+        guard !self.isDisplaced else { return }
+        var damaged: Set<UInt64> = []
+        _ = self.checkFiles(damaged: &damaged)
+        // The next start reports a missing or malformed file.
+        _ = try? self.directory?.identityFile.restore()
+        if isIntact, self.engine.options.flushesAtClose || self.database.hasLostLog { self.engine.emptyLog() }
     }
 
-    /// The tables that are missing or have the wrong size. One that is open can still be read after it was deleted.
+    /// Checks that all files exist and have their sizes. Adds the tables that cannot be restored to `damaged`.
+    private mutating func checkFiles(damaged: inout Set<UInt64>) -> [StoreAlarm] {
+        let began = Mailbox.clock
+        var alarms = self.values.check(keeping: &self.deleted)
+        for number in self.incompleteTables()
+        where !self.deleted.keep(Manifest.fileName(number, ".ldb"), of: self.database.path) {
+            damaged.insert(number)
+        }
+        let tables = Set(self.database.tableSizes.keys.map { Manifest.fileName($0, ".ldb") })
+        alarms += self.deleted.restore { $0.hasPrefix(ValueFiles.prefix) || tables.contains($0) }
+        if let directory = self.directory {
+            let setAside = SetAside(in: directory.pinned.path)
+            self.engine.counters.setAsideCount.store(setAside.numbers.count, ordering: .relaxed)
+            self.copyRecords()
+        }
+        let ended = Mailbox.clock
+        self.filesDueAt = ended + max(Self.filesInterval, alarms.isEmpty ? (ended - began) * Self.restFactor : 0)
+        return alarms
+    }
+
+    /// The tables that are missing or have the wrong size.
     private func incompleteTables() -> Set<UInt64> {
-        let database = self.engine.database
-        let incomplete = database.tableSizes.filter { number, bytes in
-            Files.size("\(database.path)/\(Manifest.fileName(number, ".ldb"))") != bytes
+        let incomplete = self.database.tableSizes.filter { number, bytes in
+            Files.size("\(self.database.path)/\(Manifest.fileName(number, ".ldb"))") != bytes
         }
         // A compaction may have removed a table meanwhile.
-        return incomplete.isEmpty ? [] : Set(incomplete.keys).intersection(database.tableSizes.keys)
+        return incomplete.isEmpty ? [] : Set(incomplete.keys).intersection(self.database.tableSizes.keys)
     }
 
-    /// Finds the indexed records that begin beyond the end of their value file.
-    private mutating func lostValues() -> [StoreAlarm] {
-        guard self.engine.values.isUsed else { return [] }
-        var tokens: [UInt64: [Token]] = [:]
-        var file: (number: UInt64, lostFrom: UInt64)?
-        // The scan sees no entry that is newer than the sizes. Errors are reported by the requests that meet them.
-        _ = try? self.engine.scan(from: ByteBuffer(integer: StorageTable.values.rawValue)) { key, value in
-            guard let (place, token) = ValuePlace.entry(ByteBuffer(bytes: key), ByteBuffer(bytes: value)) else {
-                return .end
-            }
-            if file?.number != place.file {
-                let size = Files.size(self.engine.values.name(place.file)) ?? 0
-                file = (place.file, max(size, self.reportedOffsets[place.file] ?? 0))
-            }
-            if let lostFrom = file?.lostFrom, place.offset < lostFrom {
-                return .skip(to: ValuePlace(file: place.file, offset: lostFrom, length: 0).key)
-            }
-            tokens[place.file, default: []].append(token)
-            self.reportedOffsets[place.file] = place.offset + 1
-            return .next
-        }
-        return tokens.sorted { $0.key < $1.key }.map { number, tokens in
-            self.engine.values.retire(number)
-            return .lostValues(file: self.engine.values.name(number), tokens)
-        }
+    /// After a failure, for example on a full disk, the next check tries again.
+    private mutating func copyRecords() {
+        let commits = self.engine.counters.commits.load(ordering: .relaxed)
+        guard commits != self.copiedCommits, (try? RecordCopies(of: self.database).update()) != nil else { return }
+        self.copiedCommits = commits
     }
 }

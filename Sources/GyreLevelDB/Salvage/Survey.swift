@@ -1,5 +1,6 @@
 import GyreBase
 import GyreStorage
+import GyreSystem
 import NIOCore
 
 /// Plans a salvage: finds what the lost ranges may have hidden, and what else depends on them
@@ -32,10 +33,10 @@ struct Survey {
     /// Returns the plan, without its tables. `number` is that of the salvage.
     mutating func makePlan(number: UInt32) throws(StoreRepairError) -> SalvagePlan {
         self.plan.number = number
-        if !self.acceptsLoss { try self.checkNodeRecords() }
+        try self.acceptsLoss ? self.restoreNodeRecords() : self.checkNodeRecords()
         for range in self.ranges { try self.findSuspects(in: range) }
         if !self.acceptsLoss, self.hasLost(.transactions) { try self.checkTransactions() }
-        var gaps = try self.lastBody(of: .gaps).flatMap { try? GapDocument(decoding: $0) } ?? GapDocument()
+        var gaps = try self.storedGaps()
         let objects = self.ranges.compactMap(\.objectTokens)
         try self.removeOrphanedRuns(of: objects)
         if self.acceptsLoss || self.hasLost(.hints), try self.recountHints() { gaps.mustCompareAll = true }
@@ -59,9 +60,23 @@ struct Survey {
 
     /// Returns the plan for keeping a store that is an outdated copy.
     mutating func makePlanForOutdatedStore() throws(StoreRepairError) -> SalvagePlan {
-        var gaps = try self.lastBody(of: .gaps).flatMap { try? GapDocument(decoding: $0) } ?? GapDocument()
-        gaps.mustCompareAll = true
+        var gaps = try self.storedGaps()
         gaps.mayHaveRevived = true
+        return try self.makePlanForLostWrites(gaps)
+    }
+
+    /// Returns the plan for a store whose last write was corrupt. That write may have changed any key, and the Merkle
+    /// trees have lost it too, so they prove nothing.
+    mutating func makePlanForLostWrite() throws(StoreRepairError) -> SalvagePlan {
+        var gaps = try self.storedGaps()
+        gaps.ranges.append(Token(rawValue: 0)...Token(rawValue: .max))
+        self.plan.remove(.checkpoint)
+        return try self.makePlanForLostWrites(gaps)
+    }
+
+    private mutating func makePlanForLostWrites(_ gaps: GapDocument) throws(StoreRepairError) -> SalvagePlan {
+        var gaps = gaps
+        gaps.mustCompareAll = true
         self.plan.set(.gaps, to: gaps.body)
         self.plan.set(.unsynced, to: ByteBuffer())
         try self.skipLostLeases()
@@ -112,7 +127,27 @@ struct Survey {
         return body
     }
 
+    private func storedGaps() throws(StoreRepairError) -> GapDocument {
+        try self.lastBody(of: .gaps).flatMap { try? GapDocument(decoding: $0) } ?? GapDocument()
+    }
+
     // MARK: - Suspects
+
+    /// Replaces the node's lost or outdated records by their copies, and removes the corrupt ones that have none.
+    private mutating func restoreNodeRecords() throws(StoreRepairError) {
+        let copies = RecordCopies(of: self.engine.database)
+        let ceiling = try self.lastBody(of: .lease)?.peekInteger(as: UInt64.self) ?? 0
+        for record in NodeRecord.allCases {
+            let isIntact = copies.storedBody(of: record) != nil
+            if let copy = copies.copy(of: record), !isIntact || copy.ceiling > ceiling {
+                self.plan.set(record, to: copy.body)
+            } else if !isIntact {
+                let isInDamagedBlock = try self.stored(record.key) == .damaged
+                // An earlier version of the users could bring back a revoked permission.
+                if !isInDamagedBlock || record == .access { self.plan.remove(record) }
+            }
+        }
+    }
 
     private func checkNodeRecords() throws(StoreRepairError) {
         for record in NodeRecord.allCases where !Self.expendable.contains(record) {
@@ -237,11 +272,9 @@ struct Survey {
 
     /// Raises the leases of dots and ballots beyond any that the lost writes can have reserved.
     private mutating func skipLostLeases() throws(StoreRepairError) {
-        for record in [NodeRecord.lease, .ballots] {
-            let ceiling = try self.lastBody(of: record)?.peekInteger(as: UInt64.self)
-            if ceiling != nil || record == .lease {
-                self.plan.set(record, to: ByteBuffer(integer: (ceiling ?? 0) + 1 << 32))
-            }
-        }
+        let leased = try self.lastBody(of: .lease)?.peekInteger(as: UInt64.self) ?? 0
+        self.plan.set(.lease, to: ByteBuffer(integer: DotClock.leaseAfterLoss(leased: leased, at: .current)))
+        guard let ceiling = try self.lastBody(of: .ballots)?.peekInteger(as: UInt64.self) else { return }
+        self.plan.set(.ballots, to: ByteBuffer(integer: ceiling + 1 << 32))
     }
 }

@@ -67,7 +67,7 @@ final class ValueFiles: Sendable {
     private static let filesPerSweep = 8
     private static let punchStepBytes: UInt64 = 4 << 20
     private static let punchRestMicroseconds: UInt32 = 1_000
-    private static let prefix = "values-"
+    static let prefix = "values-"
 
     private struct Garbage {
         var bytes: UInt64 = 0
@@ -93,15 +93,20 @@ final class ValueFiles: Sendable {
         func isPinned(_ number: UInt64) -> Bool { self.pins.values.contains { number <= $0 } }
     }
 
-    private let path: String
+    private let directory: PinnedDirectory
+    private var path: String { self.directory.path }
+    /// Whether space is freed by rewriting files instead of punching holes.
+    private let isRewriting: Bool
     private let state: Mutex<State>
     /// Whether system calls are retried if they fail for lack of disk space or file descriptors.
     private let waits = Atomic<Bool>(true)
 
     /// Finds the value files in a store's directory. Files from an earlier incarnation are gradually checked for
     /// garbage.
-    init(inDirectory path: String) {
-        self.path = path
+    init(in directory: PinnedDirectory, isRewriting: Bool?) {
+        let path = directory.path
+        self.directory = directory
+        self.isRewriting = isRewriting ?? Files.isOnBtrfs(path)
         var state = State()
         for name in Files.names(inDirectory: path) {
             guard name.hasPrefix(Self.prefix), let number = UInt64(name.dropFirst(Self.prefix.count)) else { continue }
@@ -128,6 +133,9 @@ final class ValueFiles: Sendable {
             state.last = max(state.last, number)
         }
     }
+
+    /// Whether an author may be appending to this file now.
+    func isLent(_ number: UInt64) -> Bool { self.state.withLock { $0.lent.values.contains(number) } }
 
     /// Makes calls fail instead of waiting for disk space, so that the store can be closed.
     func stopWaiting() { self.waits.store(false, ordering: .relaxed) }
@@ -331,6 +339,11 @@ final class ValueFiles: Sendable {
     func sweep(_ number: UInt64, living: [ValuePlace]) {
         let name = self.name(number)
         defer { if living.isEmpty { unlink(name) } }
+        if self.isRewriting {
+            // After a failure the file stays as it is, until it has more garbage or the node restarts.
+            if !living.isEmpty { try? self.rewriteIfSparse(number, living: living) }
+            return
+        }
         let descriptor = open(name, O_WRONLY | O_CLOEXEC)
         guard descriptor >= 0 else { return }
         defer { close(descriptor) }

@@ -9,6 +9,9 @@ import NIOCore
 struct AccessState {
     var spread: GossipedTable<AccessTable>
 
+    /// Whether the mode was turned on at startup, and has yet to be stored.
+    var isModeRestored = false
+
     /// Starts with the table that was read from the disk.
     init(_ table: AccessTable, series: OriginSeries) { self.spread = GossipedTable(table, series: series) }
 }
@@ -43,6 +46,24 @@ extension Node {
         let table = self.access.spread.table
         let user = name.flatMap { name in table.rights(of: name).map { UserReport(name, $0) } }
         self.answer(target, .access(AccessReport(mode: table.mode, users: user.map { [$0] } ?? [])))
+    }
+
+    // MARK: - After a loss
+
+    /// Turns authentication on again, because the store has lost the record that did so.
+    mutating func restoreAccessMode() {
+        guard self.accessTable.clusterMode != .on else { return }
+        let counter = min(self.accessTable.modeRecord?.counter ?? 0, .max - 1) + 1
+        let batch = self.access.spread.stage(.mode(AccessModeRecord(counter: counter, mode: .on, node: self.me)))
+        self.access.spread.table.merge(batch)
+        self.access.isModeRestored = true
+    }
+
+    mutating func storeRestoredAccessMode() {
+        guard self.access.isModeRestored else { return }
+        self.access.isModeRestored = false
+        self.keepAccess(.learned)
+        self.event(.accessMode(.on))
     }
 
     // MARK: - A change

@@ -73,9 +73,13 @@ struct ExchangeOperation {
     var hasBegunListing = false
     /// Whether one side could not list its objects. A repair does not retry this, because its cause is a damaged store.
     var wasListingRefused = false
-    /// Whether a fetched record could not be merged locally. With `needsFullDelivery`, also whether the peer could not
-    /// merge a record.
+    /// Whether a differing record could not be read by either side, or merged locally. With `needsFullDelivery`, also
+    /// whether the peer could not merge a record.
     var hasLeftOut = false
+    /// For a gap, the leaves with a record that the peer could not read. These do not count as `hasLeftOut`.
+    var unreadableLeaves: [Int] = []
+    /// For a handover, the objects of the current page that the peer lacks.
+    var lacking: Set<ObjectName> = []
     var machine: ExchangeMachine
     let began: Instant
     /// The sequence number of the outstanding question.

@@ -139,6 +139,7 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
                 host.sendDiffering(push + reconcile, to: region)
             } else if purpose.isHandover {
                 self.led[index].push = push + reconcile
+                self.led[index].lacking = Set(push)
             } else if !(purpose.repair?.isDry ?? false) {
                 self.led[index].pull = pull + reconcile
                 self.led[index].push = push
@@ -294,16 +295,8 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
     private func onExchangeList(_ tag: UInt64, _ outcome: StorageOutcome, _ host: inout Host) {
         guard let index = self.led.index(of: tag) else { return }
         guard case .listed(let page) = outcome else { return self.failListing(index, &host) }
-        let entries = self.soundEntries(of: page, &host)
-        // Without a readable record there is no key to continue from. A later exchange retries after the records are
-        // healed.
-        let isStuck = entries.isEmpty && !page.isComplete
-        let next =
-            isStuck
-            ? self.led[index].machine.onFailure()
-            : self.led[index].machine.onLocalKeys(
-                KeyPage(
-                    entries: entries.map { KeyEntry(name: $0.name, digest: $0.digest) }, complete: page.isComplete))
+        let entries = self.digests(of: page, &host).map { KeyEntry(name: $0.name, digest: $0.digest) }
+        let next = self.led[index].machine.onLocalKeys(KeyPage(entries: entries, complete: page.isComplete))
         self.follow(index, next, &host)
     }
 
@@ -314,18 +307,13 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         self.follow(index, next, &host)
     }
 
-    /// Returns the digests of the readable records in a page, and starts healing the unreadable ones.
-    private func soundEntries(of page: ObjectPage, _ host: inout Host) -> [NamedDigest] {
-        var entries: [NamedDigest] = []
-        entries.reserveCapacity(page.entries.count)
-        for entry in page.entries {
-            if let digest = entry.digest {
-                entries.append(NamedDigest(name: entry.name, digest: digest.rawValue))
-            } else {
-                host.beginHeal(entry.name)
-            }
+    /// Returns the digests of a page, and starts healing its corrupt records. These are listed too, because a record that
+    /// was left out would look absent.
+    private func digests(of page: ObjectPage, _ host: inout Host) -> [NamedDigest] {
+        page.entries.map { entry in
+            if entry.digest == nil { host.beginHeal(entry.name) }
+            return NamedDigest(name: entry.name, digest: entry.digest?.rawValue ?? CorruptLeaves.placeholder)
         }
-        return entries
     }
 
     // MARK: - Settling differences
@@ -402,9 +390,17 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
 
     private func merge(_ index: Int, _ records: [NamedRecord], _ host: inout Host) {
         let readable = records.filter { $0.record.readableBytes > 0 }
-        if readable.count < records.count { self.noteUnreadableRecord(index) }
+        let purpose = self.led[index].purpose
+        for name in records.filter({ $0.record.readableBytes == 0 }).map(\.name) {
+            if purpose == .gap {
+                self.led[index].unreadableLeaves.append(host.forest.shape.leaf(of: name.token))
+            } else if purpose != .rebuild || !self.led[index].reconcile.contains(name) {
+                // A rebuild that has another copy must end, because the peer cannot heal its record before that.
+                self.led[index].hasLeftOut = true
+            }
+        }
         let source = MergeSource.exchange(
-            self.led.tag(index), isRingChange: self.led[index].purpose.isRingChange)
+            self.led.tag(index), isRingChange: purpose.isRingChange, fillsGap: purpose == .gap)
         guard host.mergeRecords(readable, from: source) == .accepted else {
             host.counters.diskFull += 1
             let next = self.led[index].machine.onFailure(.noAnswer)
@@ -454,7 +450,10 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         switch outcome {
         case .record(let record, _): self.led[index].batch.append(NamedRecord(name: name, record: record))
         case .refused:
-            self.noteUnreadableRecord(index)
+            // An owner that has the key has fetched it before this node's copy became unreadable.
+            if !self.led[index].purpose.isHandover || self.led[index].lacking.contains(name) {
+                self.led[index].hasLeftOut = true
+            }
             host.beginHeal(name)
         default: break
         }
@@ -473,12 +472,6 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         if self.led[index].purpose.isHandover { host.visit(.handoverRecordsSent) }
         self.led[index].batch.removeFirst(count)
         self.ask(index, .merge(part), &host)
-    }
-
-    /// Notes that a differing record could not be read, so that a repair does not count this comparison as done.
-    private func noteUnreadableRecord(_ exchange: Int) {
-        let purpose = self.led[exchange].purpose
-        if purpose.repair != nil || purpose == .gap { self.led[exchange].hasLeftOut = true }
     }
 
     // MARK: - Ending an exchange
@@ -673,14 +666,11 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
         guard case .listed(let page) = outcome else {
             return self.reply(to: asker, .notReady, &host)
         }
-        let entries = self.soundEntries(of: page, &host)
+        let entries = self.digests(of: page, &host)
         let answer: ExchangeAnswer
-        if entries.isEmpty, !page.isComplete {
-            // Without a readable record the peer has no key to continue from. It retries after the records are healed.
-            answer = .overloaded
-        } else if isWhole {
-            let sound = page.entries.filter { $0.digest != nil }
-            let records = sound.map { NamedRecord(name: $0.name, record: $0.record) }
+        if isWhole {
+            // A corrupt record is sent without its bytes.
+            let records = page.entries.map { NamedRecord(name: $0.name, record: $0.record) }
             self.notePage(records, .serving, &host)
             answer = .objects(records, isComplete: page.isComplete)
         } else {

@@ -10,6 +10,7 @@ protocol TreeHost: NodeContext, ~Copyable {
     /// Reports the objects that a scan has found, and the leaves whose sums were wrong.
     mutating func noteScanned(_ objects: [ListedObject], in partition: Int, leaves: Range<Int>, corrected: LeafSet)
     mutating func beginHeal(_ name: ObjectName)
+    func isInGap(_ token: Token) -> Bool
 }
 
 /// The Merkle trees of a node's store (docs/internals/repair.md#merkle-trees).
@@ -40,6 +41,9 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
     private var buildCursor = 0
     /// The leaves whose sums may be wrong, by partition. They are scanned first.
     private var unreliable: [Int: LeafSet] = [:]
+    /// The leaves whose sums may differ from the records that the store has, or has had until a loss.
+    private var wrong: [Int: LeafSet] = [:]
+    private var corruptLeaves = CorruptLeaves()
     /// The partitions in `unreliable` that may have lost records.
     private var surveyed: Set<Int> = []
     /// The partitions in which a scan has met damage. They are not scanned again until the node restarts.
@@ -88,14 +92,26 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         case .absent: self.forest.onChange(name.token, old: nil, new: change.after.rawValue)
         case .record(let old): self.forest.onChange(name.token, old: old.rawValue, new: change.after.rawValue)
         // The record's old digest is unknown and cannot be removed from the tree, so the leaf must be rebuilt.
-        case .unreadable: self.suspect(self.leaf(of: name.token))
+        case .unreadable: self.noteReplacedCorrupt(name)
         }
     }
 
     /// Applies a record's removal to the trees. `digest` is nil if the record was unreadable.
     func applyRemoval(of name: ObjectName, digest: RecordDigest?) {
-        guard let digest else { return self.suspect(self.leaf(of: name.token)) }
+        guard let digest else { return self.noteReplacedCorrupt(name) }
         self.forest.onChange(name.token, old: digest.rawValue, new: nil)
+    }
+
+    private func noteReplacedCorrupt(_ name: ObjectName) {
+        self.corruptLeaves.noteReplaced(name)
+        self.suspect(self.leaf(of: name.token))
+    }
+
+    /// Whether a copy with this digest is proven to equal a corrupt record. If not, a later call may succeed.
+    func proves(_ digest: RecordDigest, of name: ObjectName) -> Bool {
+        let leaf = self.leaf(of: name.token)
+        if self.corruptLeaves.needsScan(name, in: leaf) { self.survey(LeafSet([leaf.leaf]), of: leaf.partition) }
+        return self.corruptLeaves.offer(digest.rawValue, for: name, in: leaf, self.forest.salt)
     }
 
     /// Records that all objects of a partition have been removed.
@@ -152,7 +168,8 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
 
     /// Begins the next scan, if one is due.
     private func continueScan(_ host: inout Host) {
-        guard let scan = self.nextScan(at: host.now.instant) ?? self.countingScan(host) else { return }
+        // A shutdown waits for an idle disk.
+        guard !host.draining, let scan = self.nextScan(at: host.now.instant) ?? self.countingScan(host) else { return }
         self.scan = scan
         let tokens = self.forest.shape.tokens(of: scan.partition, leaves: scan.leaves)
         var range = ObjectRange(first: tokens.lowerBound, last: tokens.upperBound)
@@ -179,16 +196,20 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         var objects: [ScannedObject] = []
         objects.reserveCapacity(page.entries.count)
         var living: [ObjectName] = []
+        var corrupt: [Int: [ObjectName]] = [:]
         for entry in page.entries where leaves.contains(shape.leaf(of: entry.name.token)) {
             if let digest = entry.digest {
                 objects.append(ScannedObject(token: entry.name.token, digest: digest.rawValue))
             } else {
+                objects.append(ScannedObject(token: entry.name.token, digest: CorruptLeaves.placeholder))
+                corrupt[shape.leaf(of: entry.name.token), default: []].append(entry.name)
                 host.beginHeal(entry.name)
             }
             if entry.isLive { living.append(entry.name) }
         }
         let isSurvey = self.surveyed.contains(scan.partition)
-        let corrected = self.take(scan, leaves: leaves, objects, living: living, at: host.now.instant)
+        let kept = self.noteCorrupt(corrupt, in: scan, leaves: leaves, objects, host)
+        let corrected = self.take(scan, leaves: leaves, objects, living: living, keeping: kept, at: host.now.instant)
         if !isSurvey { host.counters.leavesCorrected += UInt64(corrected.count) }
         host.noteScanned(page.entries, in: scan.partition, leaves: leaves, corrected: corrected)
         host.counters.objectsScanned += UInt64(objects.count)
@@ -199,6 +220,32 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         }
         // Scans block the disk's writer thread, so they may use at most half of the time.
         self.nextAt = host.now.instant.advanced(by: host.now.instant.since(scan.began))
+    }
+
+    /// Records the corrupt records of the scanned leaves. Returns the leaves whose sums still include them.
+    private func noteCorrupt(
+        _ corrupt: [Int: [ObjectName]], in scan: TreeScan, leaves: Range<Int>, _ objects: [ScannedObject],
+        _ host: borrowing Host
+    ) -> LeafSet {
+        var kept = LeafSet()
+        guard !corrupt.isEmpty || !self.corruptLeaves.isEmpty else { return kept }
+        let tree = scan.purpose == .build ? nil : self.forest.tree(of: scan.partition)
+        for leaf in leaves {
+            let names = corrupt[leaf] ?? []
+            var lostSum: UInt64?
+            // A gap has its own record of the earlier sum.
+            if let tree, let name = names.first, self.wrong[scan.partition]?.contains(leaf) != true,
+                !host.isInGap(name.token)
+            {
+                lostSum = objects.filter {
+                    $0.digest != CorruptLeaves.placeholder && self.shape.leaf(of: $0.token) == leaf
+                }
+                .reduce(tree.leaf(leaf)) { $0 &- self.forest.salt.element($1.token, digest: $1.digest) }
+            }
+            if lostSum ?? 0 != 0 { kept.insert(leaf) }
+            self.corruptLeaves.note(names, in: LeafID(partition: scan.partition, leaf: leaf), sum: lostSum)
+        }
+        return kept
     }
 
     /// Stores the progress of the scrub. The expiry index is complete once one incarnation has scanned every object.
@@ -217,16 +264,24 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
     var isReady: Bool { self.buildCursor >= self.forest.shape.partitionCount }
 
     /// A copy of the trees without those that may be wrong. It shares their storage until they change.
-    var reliableForest: MerkleForest {
+    var reliableForest: MerkleForest { self.forest(without: self.damaged.union(self.unreliable.keys)) }
+
+    /// The trees for a checkpoint. Those of damaged partitions are included, because after the salvage their sums prove
+    /// which copies are complete.
+    var storedForest: MerkleForest { self.forest(without: Set(self.wrong.keys)) }
+
+    private func forest(without partitions: Set<Int>) -> MerkleForest {
         guard self.options.isOn else { return MerkleForest(shape: self.forest.shape, salt: self.forest.salt) }
         var forest = self.forest
-        for partition in self.damaged.union(self.unreliable.keys) { forest.drop(partition) }
+        for partition in partitions { forest.drop(partition) }
         return forest
     }
 
     /// Queues a leaf to be rebuilt.
     func suspect(_ leaf: LeafID) {
-        guard self.options.isOn, !self.damaged.contains(leaf.partition) else { return }
+        guard self.options.isOn else { return }
+        self.wrong[leaf.partition, default: LeafSet()].insert(leaf.leaf)
+        guard !self.damaged.contains(leaf.partition) else { return }
         self.unreliable[leaf.partition, default: LeafSet()].insert(leaf.leaf)
     }
 
@@ -235,6 +290,12 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         guard self.options.isOn, !self.damaged.contains(partition) else { return }
         self.unreliable[partition, default: LeafSet()].formUnion(leaves)
         self.surveyed.insert(partition)
+    }
+
+    /// Queues leaves whose sums still include the records that a salvage has removed.
+    func survey(salvaged leaves: LeafSet, of partition: Int) {
+        if self.options.isOn { self.wrong[partition, default: LeafSet()].formUnion(leaves) }
+        self.survey(leaves, of: partition)
     }
 
     /// Stops scanning a partition. Its tree is neither completed nor corrected.
@@ -291,12 +352,17 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
 
     /// Applies the result of a scan that covers `leaves`. Returns the leaves that were wrong.
     private func take(
-        _ scan: TreeScan, leaves: Range<Int>, _ objects: [ScannedObject], living: [ObjectName], at now: Instant
+        _ scan: TreeScan, leaves: Range<Int>, _ objects: [ScannedObject], living: [ObjectName], keeping kept: LeafSet,
+        at now: Instant
     ) -> LeafSet {
         self.buckets.onScanned(scan.partition, leaves: leaves, living: living)
         if var rest = self.unreliable.removeValue(forKey: scan.partition) {
             for leaf in leaves { rest.remove(leaf) }
             if rest.isEmpty { self.surveyed.remove(scan.partition) } else { self.unreliable[scan.partition] = rest }
+        }
+        if var rest = self.wrong.removeValue(forKey: scan.partition) {
+            for leaf in leaves { rest.remove(leaf) }
+            if !rest.isEmpty { self.wrong[scan.partition] = rest }
         }
         // The scan ran in order with the writes, so the forest should not reject it. If it does, the tree is unchanged.
         guard scan.purpose != .build else {
@@ -304,16 +370,19 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
             return LeafSet()
         }
         if scan.purpose == .scrub { self.advanceScrub(by: leaves.count, at: now) }
-        return self.compare(scan.partition, leaves, objects)
+        return self.compare(scan.partition, leaves, objects, keeping: kept)
     }
 
-    private func compare(_ partition: Int, _ leaves: Range<Int>, _ objects: [ScannedObject]) -> LeafSet {
+    private func compare(_ partition: Int, _ leaves: Range<Int>, _ objects: [ScannedObject], keeping kept: LeafSet)
+        -> LeafSet
+    {
         var corrected = LeafSet()
         var rest = objects[...]
         for leaf in leaves {
             let here = rest.prefix { self.forest.shape.leaf(of: $0.token) == leaf }
             rest = rest.dropFirst(here.count)
-            if (try? self.forest.rebuildLeaf(partition, leaf: leaf, objects: Array(here))) == true {
+            if !kept.contains(leaf), (try? self.forest.rebuildLeaf(partition, leaf: leaf, objects: Array(here))) == true
+            {
                 corrected.insert(leaf)
             }
         }

@@ -147,8 +147,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
 
     // MARK: - Repairs
 
-    /// Whether a repair may use this ID. Early protocol versions use 0 and the highest IDs for rebuilds and ring
-    /// changes.
+    /// Whether a repair may use this ID. 0 and the highest IDs are reserved.
     private static func isFree(repair id: UInt64) -> Bool { (1...UInt64.max - (1 << 20)).contains(id) }
 
     /// Starts a client's repair, with this node as its coordinator.
@@ -211,7 +210,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
         switch message {
         case .start(let request): self.joinRepair(request, for: node, &host)
         case .cancel(let id): self.leaveRepair(id, &host)
-        case .askGaps, .gaps, .storedLease: break
+        case .askGaps, .gaps, .storedLease, .finalLease, .memberLeases, .backlogs: break
         case .missed(let owner, let partition): host.onMissedWrite(in: Int(partition), by: owner)
         case .counts(let id, let counts, let isOver):
             guard let run = self.runs.firstIndex(where: { $0.request.id == id }),

@@ -1,4 +1,5 @@
 package import GyreBase
+import GyreStorage
 
 /// The state with which a node decides when its author ID, the ID in its dots, must change
 /// (docs/internals/causality.md).
@@ -7,6 +8,13 @@ struct AuthorState {
     var isUndecided = false
     /// An unused author ID that is stored on disk in place of the current ID while `isUndecided` is true.
     var standby: NodeID?
+    /// The author ID to which the node returns once all members have confirmed its disk.
+    var suspended: SuspendedAuthor?
+    /// The members that have confirmed the disk since this start, and the highest lease number that does so.
+    var confirmers: Set<NodeID> = []
+    var confirmableLease: UInt64 = 0
+    /// Whether the region had links at this start. It loses them if another region finds its disks outdated.
+    var wasLinked = false
     /// When the node stops waiting for other members to confirm that its disk is not an old copy.
     var decideAt = Instant.distantFuture
     /// The number of writes of a new author ID that the disk has not completed.
@@ -30,10 +38,7 @@ struct AuthorState {
     /// Returns a random ID for temporary use. An ID derived from stored data could repeat after the disk is restored.
     mutating func drawTemporary() -> NodeID { NodeID(rawValue: self.random.next() | 1) }
 
-    /// A random ID that shares its upper 32 bits with the node's ID, so that its dots can be attributed to the node.
-    mutating func draw(for node: NodeID) -> NodeID {
-        NodeID(rawValue: node.rawValue & ~0xFFFF_FFFF | max(1, self.random.next() >> 32))
-    }
+    mutating func draw(for node: NodeID) -> NodeID { node.author(drawn: self.random.next()) }
 }
 
 extension NodeID {

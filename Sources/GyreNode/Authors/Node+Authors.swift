@@ -27,11 +27,13 @@ extension Node {
         var dots = [Dot(node: self.dots.author, counter: self.dots.unissued)]
         guard 3 * self.membership.members.count <= VersionVector.actorsMax else { return VersionVector(dots) }
         // A restored disk does not know the last dot of an earlier ID. Once the new ID is synced, an earlier ID issues
-        // no more dots, so the cutoff can cover all its counters.
+        // no more dots, so the cutoff can cover all its counters. Only a suspended ID may continue.
         let end = self.authors.unsyncedCount == 0 ? UInt64.max : self.dots.unissued
-        for author in [self.me, self.authors.previous ?? self.me] where author != self.dots.author {
+        for author in [self.me, self.authors.previous ?? self.me]
+        where author != self.dots.author && author != self.authors.suspended?.author {
             dots.append(Dot(node: author, counter: end))
         }
+        if let suspended = self.authors.suspended { dots.append(Dot(node: suspended.author, counter: suspended.floor)) }
         return VersionVector(dots)
     }
 
@@ -39,12 +41,14 @@ extension Node {
 
     /// Begins asking the members whether the disk is an old copy. An author ID that was never used is kept in any case.
     mutating func recoverAuthor(_ recovered: RecoveredState) {
-        self.authors.leases = StoredLeases(recovered, leaseBlock: self.options.leaseBlock)
+        self.authors.leases = StoredLeases(recovered)
         guard recovered.counterFloor > 1 else { return }
         self.authors.isUndecided = !recovered.isAuthorUnused
         self.authors.mustPublish = true
         let published = self.authors.leases.published ?? recovered.counterFloor
         self.authors.leases.published = published
+        self.authors.confirmableLease = published
+        self.authors.wasLinked = self.isLinked
         self.membership.withholdLease(published: published)
     }
 
@@ -53,13 +57,16 @@ extension Node {
     /// That lease can raise a restored disk's lease number above the one that other members remember. If the node then
     /// stopped while still undecided, they would wrongly confirm the disk at its next start.
     mutating func storeStandbyAuthor() {
-        guard self.authors.mustPublish, !self.diskWitnesses().isEmpty else { return }
-        self.storeLeases(as: .note)
+        let hasWitnesses = self.authors.mustPublish && !self.diskWitnesses().isEmpty
+        // This write also marks the members' numbers as no longer final.
+        if hasWitnesses || !self.authors.leases.final.isEmpty { self.storeLeases(as: .note) }
+        guard hasWitnesses else { return }
         if self.authors.isUndecided { self.authors.standby = self.storeNewAuthor() }
     }
 
     /// Decides whether to keep the author ID once that is due, and publishes the result when it is on disk.
     mutating func continueAuthor() {
+        if self.authors.suspended != nil { self.resumeAuthorIfConfirmed() }
         guard self.authors.mustPublish, self.membership.hasMet else { return }
         if self.authors.isUndecided {
             let now = self.now.instant
@@ -87,9 +94,12 @@ extension Node {
             let confirmation = self.membership.confirmation
         else { return }
         guard !confirmation.isDenied, confirmation.confirmers.isSuperset(of: self.diskWitnesses()) else {
-            if confirmation.isDenied || !mayWait { self.renewAuthor() }
-            return
+            guard confirmation.isDenied || !mayWait else { return self.startup.review() }
+            self.authors.confirmers.formUnion(confirmation.confirmers)
+            self.suspendAuthor()
+            return self.renewAuthor()
         }
+        self.startup.review()
         self.authors.isUndecided = false
         // Nothing waits for this write. If a crash loses it, the node continues with the unused standby ID.
         if self.authors.standby.take() != nil { self.store(author: self.dots.author, as: .note) }
@@ -117,6 +127,7 @@ extension Node {
     ///
     /// Such a dot may now exist only in a hint, and the context of a later write would wrongly cover it.
     mutating func renewAuthor(before heal: HealOperation) {
+        self.authors.suspended = nil
         // A put in flight may have written a dot only if it began before the corruption was found. The disk refuses
         // later ones.
         let mayHaveDot =
@@ -140,19 +151,19 @@ extension Node {
 
     /// Switches to a new author ID. The disk writes in order, so the ID is synced no later than the first record that
     /// uses it.
-    private mutating func renewAuthor() {
+    private mutating func renewAuthor() { self.adoptAuthor(self.authors.standby.take() ?? self.storeNewAuthor()) }
+
+    mutating func adoptAuthor(_ author: NodeID) {
         self.authors.previous = self.dots.author
-        if let standby = self.authors.standby.take() {
-            self.dots.author = standby
-        } else {
-            self.dots.author = self.storeNewAuthor()
-        }
+        self.dots.author = author
         self.authors.isUndecided = false
         self.authors.mustPublish = true
     }
 
-    private mutating func storeNewAuthor() -> NodeID {
-        let author = self.authors.draw(for: self.me)
+    private mutating func storeNewAuthor() -> NodeID { self.storeAuthor(self.authors.draw(for: self.me)) }
+
+    /// Stores the author ID with which the next incarnation starts, and returns it.
+    mutating func storeAuthor(_ author: NodeID) -> NodeID {
         self.authors.unsyncedCount += 1
         self.store(author: author, as: .author)
         return author

@@ -4,6 +4,12 @@ import GyreMembership
 import GyreMessages
 import GyreStorage
 
+extension Failure {
+    static let fullVectorClock = Failure.badRequest(
+        "the key's vector clock has reached its limit of \(VersionVector.actorsMax) entries; delete the key, and write it "
+            + "again once its tombstone has been garbage-collected")
+}
+
 /// Limits the growth of a long causal context by delegating writes to an owner whose author ID is already in it.
 extension Node {
     /// How long `gyre status` warns after a write to a key whose causal context has reached half of

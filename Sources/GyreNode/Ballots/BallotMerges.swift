@@ -51,10 +51,11 @@ extension Node {
         case .peer(let node, let tag, _, let role) where role != .copy:
             standing = .confirmation(holder: node, tag: tag, changesVersions: role == .confirmation)
         case .verification: standing = .chosen
-        case .exchange(let tag, _) where self.isInGap(entry.name.token) && self.exchanges.fillsGap(tag):
+        case .exchange(let tag, _, _) where self.isInGap(entry.name.token) && self.exchanges.fillsGap(tag):
             standing = .filling
-        case .exchange(_, isRingChange: true) where self.lacksMajority(for: entry.name.token): standing = .unverifiable
-        case .exchange(_, isRingChange: true):
+        case .exchange(_, isRingChange: true, _) where self.lacksMajority(for: entry.name.token):
+            standing = .unverifiable
+        case .exchange(_, isRingChange: true, _):
             let base = self.ringChange.baseRing
             if !base.owners(of: base.partition(of: entry.name.token)).contains(self.me) { standing = .filling }
         case .peer, .readRepair, .localHint, .exchange, .servedExchange, .transaction, .region: break

@@ -76,7 +76,6 @@ final class Gaps<Host: GapHost & ~Copyable> {
     func contains(leaf: Int, of partition: Int) -> Bool { self.partitions[partition]?.open.contains(leaf) ?? false }
     func hasGap(in partition: Int) -> Bool { self.hasGaps && self.partitions[partition] != nil }
     func isBlocked(_ partition: Int) -> Bool { self.partitions[partition]?.failures ?? 0 >= Self.failuresMax }
-    var hasDamage: Bool { self.hasGaps || !self.corruptKeys.isEmpty || self.mayHaveRevived }
     var partitionsWithGaps: [Int] { self.partitions.keys.sorted() }
 
     /// Whether the stored trees still include the records that the last salvage has lost.
@@ -170,9 +169,10 @@ final class Gaps<Host: GapHost & ~Copyable> {
         self.hasGaps = !self.partitions.isEmpty
     }
 
-    /// Opens leaves that the last salvage may have taken records from. The tree still has their earlier sums.
+    /// Opens leaves that the last salvage may have taken records from. The tree still has their earlier sums, even if
+    /// their records had been found corrupt.
     private func open(_ leaves: LeafSet, of partition: Int, _ host: inout Host) {
-        var unknown = self.incompleteLeaves(of: partition, host.forest.shape)
+        var unknown = self.partitions[partition]?.open ?? LeafSet()
         unknown.formUnion(host.unreliableLeaves(of: partition))
         let tree = host.forest.tree(of: partition)
         var gap = self.partitions[partition] ?? PartitionGap()
@@ -356,7 +356,9 @@ final class Gaps<Host: GapHost & ~Copyable> {
         let partition = operation.partition
         guard let round = self.partitions[partition]?.round, round.step == .fetching else { return }
         guard succeeded else { return self.failPeer(partition, &host) }
-        guard !operation.hasLeftOut, !round.current.isEmpty else {
+        let current = LeafSet(round.current.leaves.filter { !operation.unreadableLeaves.contains($0) })
+        self.partitions[partition]?.round?.current = current
+        guard !operation.hasLeftOut, !current.isEmpty else {
             return self.finishPeer(partition, vouching: LeafSet(), &host)
         }
         self.ask(partition, as: GapRound.Step.askingAfter, &host)

@@ -49,9 +49,13 @@ struct HintSweep {
 
 /// The delivery of the hints that are stored for one node.
 struct HintTarget {
+    /// A backlog for a reachable node is lasting after this time. A shorter one is part of ordinary replication.
+    static let briefSpan = TimeSpan.seconds(1)
     let node: NodeID
     /// Whether the backlog began before this node started.
     var isRecovered = false
+    /// From when on the backlog counts as lasting; nil until the first tick after it has begun.
+    var lastingAt: Instant?
     var sweep = HintSweep()
     /// Batches continue after this object; nil to begin at the first.
     var cursor: ObjectName?

@@ -78,6 +78,18 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
 
     func hasHints(for node: NodeID) -> Bool { self.index(of: node) != nil }
 
+    /// The members that are catching up on writes that this node has for them, sorted.
+    func nodesWithLastingBacklog(_ host: borrowing Host) -> [NodeID] {
+        guard self.hasUndeliveredWrites else { return [] }
+        let now = host.now.instant
+        let hinted = self.targets.filter { $0.isRecovered || now >= $0.lastingAt ?? .distantFuture }.map(\.node)
+        let journals = self.catchUps.backlogs(at: now).filter {
+            $0.age >= CatchUps.delay + HintTarget.briefSpan || !host.isReachable($0.node)
+        }.map(\.node)
+        let nodes = Set(hinted + journals + self.missedWrites.nodes).filter { !host.isRemoved($0) }
+        return Array(nodes.sorted().prefix(RepairMessage.nodesMax))
+    }
+
     /// Whether hints for `node` may remain from before this node started.
     func hasEarlierHints(for node: NodeID) -> Bool {
         self.index(of: node).map { self.targets[$0].isRecovered } ?? false
@@ -175,6 +187,11 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
 
     /// Delivers hints and begins catch-ups. Called on every tick.
     func onTick(_ host: inout Host) {
+        for index in self.targets.indices {
+            let span = host.isReachable(self.targets[index].node) ? HintTarget.briefSpan : .zero
+            let lastingAt = host.now.instant.advanced(by: span)
+            self.targets[index].lastingAt = min(self.targets[index].lastingAt ?? lastingAt, lastingAt)
+        }
         self.deliverHints(&host)
         self.sweepHints(&host)
         self.continueCatchUps(&host)

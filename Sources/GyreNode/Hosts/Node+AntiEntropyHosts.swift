@@ -31,7 +31,7 @@ extension Node: ExchangeHost {
             self.onCompared(operation.partition, with: region, mustRepeat: isDue && failure != nil)
         case .missedWrites: self.handoff.onMissedWritesCompared(operation, succeeded: failure == nil, &self)
         case .gap: self.gaps.onFetched(operation, succeeded: failure == nil, &self)
-        case .handover: self.noteHandedOver(operation, succeeded: failure == nil)
+        case .handover: self.noteHandedOver(operation, succeeded: failure == nil && !operation.hasLeftOut)
         case .round, .repair, .strictSwitch, .openFloor, .rebuild, .ringChange:
             self.repairs.onExchangeOver(operation, inSync: inSync, failure: failure, &self)
         }

@@ -1,7 +1,7 @@
 package import GyreBase
 import GyreMembership
 import GyreMerkle
-import GyreMessages
+package import GyreMessages
 import GyreRing
 import GyreStorage
 
@@ -19,13 +19,14 @@ extension Node: GapHost {
     }
 
     mutating func nextTag() -> UInt64 { self.transactions.nextTag() }
-    mutating func survey(_ leaves: LeafSet, of partition: Int) { self.trees.survey(leaves, of: partition) }
+    mutating func survey(_ leaves: LeafSet, of partition: Int) { self.trees.survey(salvaged: leaves, of: partition) }
 
     mutating func beginFetch(_ leaves: LeafSet, of partition: Int, from peer: NodeID) -> Bool {
         self.exchanges.beginFetch(leaves, of: partition, from: peer, &self)
     }
 
     mutating func compareAllPartitions() {
+        self.backlogs.mayLackWrites = true
         for member in self.ring.members where member.node != self.me {
             self.handoff.noteAllMissed(by: member.node, &self)
         }
@@ -36,8 +37,8 @@ extension Node {
     /// What the store has lost and not yet recovered.
     package var damage: DamageSummary { self.gaps.summary(self.trees.shape) }
 
-    /// Whether the store may lack records that the node has acknowledged, or have ones that were deleted.
-    package var isIncomplete: Bool { self.repairs.mustRebuild || self.trees.isSurveying || self.gaps.hasDamage }
+    /// Why this replica may lack acknowledged writes. The node does not know about damaged files.
+    package var shortfall: Shortfall { Shortfall(self.shortfallCounters) }
 
     /// Whether the key with this token lies in a gap, where a missing record proves nothing.
     @inline(__always)
@@ -60,6 +61,9 @@ extension Node {
         case .gaps(let tag, let words): self.gaps.onAnswer(from: node, tag, incomplete: LeafSet(words: words), &self)
         case .storedLease(let number):
             self.withMembership { membership, _, out in membership.compareLease(remembered: number, into: &out) }
+        case .finalLease(let number): self.onFinalLease(number, from: node)
+        case .memberLeases(let numbers): self.onMemberLeases(numbers)
+        case .backlogs(let targets): self.onBacklogs(of: node, for: targets)
         case .start, .counts, .cancel, .missed: self.repairs.onMessage(from: node, message, &self)
         }
     }

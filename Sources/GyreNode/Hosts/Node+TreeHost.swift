@@ -26,7 +26,7 @@ extension Node: CheckpointHost {
     var hasUnrecordedLoss: Bool { self.gaps.needsCheckpoint }
 
     func checkpointContents() -> (forest: MerkleForest, documents: [CheckpointDocument]) {
-        let forest = self.trees.reliableForest
+        let forest = self.trees.storedForest
         var documents: [CheckpointDocument] = [(.usage, self.usage.table.document { forest.root(of: $0) })]
         // An earlier document must not remain. It would be valid again if its roots recurred.
         documents.append((.bucketLeaves, self.trees.buckets.document { forest.root(of: $0) } ?? ByteBuffer()))

@@ -89,16 +89,24 @@ extension Node {
     /// Returns the longest run of partitions from `position` that have `needed` reachable owners in common, and those
     /// owners. It returns fewer owners if even the first partition does not have enough. The run ends before any
     /// partition that `kept` cannot list, provided that `kept` can list the first one.
+    ///
+    /// The owners include one that is not catching up. If the first partition has none, they are all of its owners.
     func run(
         from position: ListPosition, needed: Int, leftOut: [NodeID], keeping kept: NodeID? = nil
     ) -> (nodes: [NodeID], last: Token) {
         var partition = self.ring.partition(of: position.first).index
         var nodes = self.ownersToList(partition, needed: needed, leftOut: leftOut)
+        // If the only current owner has failed, the others would give an incomplete page.
+        if !self.includesCurrentOwner(nodes),
+            self.includesCurrentOwner(self.ownersToList(partition, needed: needed, leftOut: []))
+        {
+            nodes = Array(nodes.prefix(needed - 1))
+        }
         let kept = kept.flatMap { nodes.contains($0) ? $0 : nil }
         while nodes.count >= needed, partition + 1 < self.options.partitionCount {
             let further = self.ownersToList(partition + 1, needed: needed, leftOut: leftOut)
             let both = nodes.filter { further.contains($0) }
-            guard both.count >= needed, kept.map(both.contains) ?? true else { break }
+            guard both.count >= needed, kept.map(both.contains) ?? true, self.includesCurrentOwner(both) else { break }
             nodes = both
             partition += 1
         }
@@ -107,8 +115,11 @@ extension Node {
         let shift = UInt64(64 - self.options.partitionCount.trailingZeroBitCount)
         let end = UInt64(partition + 1)
         let last = end == UInt64(self.options.partitionCount) ? UInt64.max : (end << shift) - 1
-        return (Array(nodes.prefix(needed)), Token(rawValue: last))
+        let current = nodes.firstIndex { !self.isCatchingUp($0) } ?? nodes.count
+        return (Array(nodes.prefix(max(needed, current + 1))), Token(rawValue: last))
     }
+
+    private func includesCurrentOwner(_ nodes: [NodeID]) -> Bool { nodes.contains { !self.isCatchingUp($0) } }
 
     /// Returns a failure if some partition has too few reachable owners to list `bucket`, and otherwise nil.
     package mutating func failure(toList bucket: ByteBuffer) -> Failure? {
@@ -126,7 +137,9 @@ extension Node {
         let usable = replicas.reachablePlaces { node in
             self.isReachable(node) && !leftOut.contains(node) && !(node == self.me && self.repairs.mustRebuild)
         }
-        let avoided = self.avoidedPlaces(among: usable, of: replicas) { $0.count >= needed }
+        let avoided = self.avoidedPlaces(among: usable, of: replicas) { rest in
+            rest.count >= needed && rest.contains { !self.isCatchingUp(replicas.node(at: $0)) }
+        }
         return usable.subtracting(avoided).map { replicas.node(at: $0) }
     }
 

@@ -15,7 +15,7 @@ enum MergeSource {
     /// This node stored a hint for a key that it now owns.
     case localHint(delivery: UInt64)
     /// An exchange that this node leads has fetched the record.
-    case exchange(UInt64, isRingChange: Bool)
+    case exchange(UInt64, isRingChange: Bool, fillsGap: Bool)
     /// An exchange that another node leads has sent the record.
     case servedExchange(UInt64)
     /// A prepared transaction has committed.
@@ -43,8 +43,8 @@ extension MergeSource {
     fileprivate var diskNeed: DiskNeed? {
         switch self {
         case .peer(_, _, let need, _): need
-        // A ring change may use the reserve, because adding a node is a way out of a full disk.
-        case .exchange(_, let isRingChange): isRingChange ? .update : .addition
+        // Adding a node is a way out of a full disk, and filling a gap only replaces what was lost.
+        case .exchange(_, let isRingChange, let fillsGap): isRingChange || fillsGap ? .update : .addition
         case .servedExchange, .region: .addition
         // The space was checked when the transaction was prepared, and a commit cannot be refused.
         case .transaction: nil
@@ -89,7 +89,7 @@ extension MergeSource {
             .proposal(from: node, tag: tag, name: entry.name, bytes: entry.record.readableBytes)
         case .readRepair, .verification: .readRepair(entry.name)
         case .localHint(let delivery): .merge(from: me, tag: delivery, name: entry.name, bytes: 0)
-        case .exchange(let tag, _):
+        case .exchange(let tag, _, _):
             .exchange(.merge(tag, entry.name, sent: RecordDigest(of: entry.record, name: entry.name)))
         case .servedExchange(let tag): .served(.merge(tag, entry.name))
         case .transaction: .transaction(.merge(entry.name))

@@ -123,6 +123,9 @@ extension Node {
             let avoided = self.avoidedPlaces(among: reachable.intersection(replicas.primaries), of: replicas) {
                 $0.count >= all.needed
             }
+            // The quorums of a strict key always overlap.
+            let current =
+                self.mayAnyBeCatchingUp && !route.isStrict ? self.currentPlaces(among: reachable, of: replicas) : nil
             var readOptions = self.readOptions(for: get)
             readOptions.skipsValues = readOptions.checksExistence
             self.beginGet(
@@ -132,7 +135,7 @@ extension Node {
                     generation: self.ringChange.generation, started: self.now.instant, deadline: deadline,
                     machine: GetMachine(
                         reachable: reachable, needed: all.needed, primaries: replicas.primaries,
-                        primariesNeeded: primaries.needed, avoided: avoided),
+                        primariesNeeded: primaries.needed, avoided: avoided, current: current),
                     strictRequest: route.isStrict ? request : nil))
         case .write(let write):
             self.beginWrite(

@@ -51,6 +51,15 @@ struct DotSource {
         return self.asked
     }
 
+    /// Returns a ceiling that leaves a whole block of counters from `floor` on.
+    mutating func wanted(from floor: UInt64) -> UInt64 {
+        self.asked = max(self.asked, floor) + self.block
+        return self.asked
+    }
+
+    /// Gives up the counters below `floor`.
+    mutating func skip(to floor: UInt64) { self.nextCounter = max(self.nextCounter, floor) }
+
     /// Returns a ceiling that is higher by one if the disk has stored a write and the rise is due, and otherwise nil.
     mutating func due(at now: Instant, isLast: Bool) -> UInt64? {
         guard self.hasWritten, isLast || now >= self.noteAt else { return nil }
@@ -74,6 +83,10 @@ extension Node {
         guard let ceiling = self.dots.wanted() ?? self.dots.due(at: self.now.instant, isLast: self.draining) else {
             return
         }
+        self.lease(ceiling)
+    }
+
+    mutating func lease(_ ceiling: UInt64) {
         self.dots.onAsked(at: self.now.instant)
         let tag = self.diskTag(.lease)
         self.store(.lease(tag, ceiling: ceiling))

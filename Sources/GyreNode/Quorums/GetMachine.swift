@@ -34,6 +34,9 @@ package struct GetMachine: Sendable {
     package let primaries: SlotSet
     /// Slow owners, which are asked after the other owners.
     package let avoided: SlotSet
+    /// The owners that are not catching up, unless that is all of them. One of these must answer too. If none does, all
+    /// other owners are asked.
+    package let current: SlotSet?
     /// The owner that is asked before the others, if any.
     private var preferred = SlotSet()
     /// Reachable replicas that have not been asked yet.
@@ -52,11 +55,12 @@ package struct GetMachine: Sendable {
     /// `primaries`.
     package init(
         reachable: SlotSet, needed: Int, primaries: SlotSet? = nil, primariesNeeded: Int = 0,
-        avoided: SlotSet = SlotSet()
+        avoided: SlotSet = SlotSet(), current: SlotSet? = nil
     ) {
         precondition(needed >= 1, "R of \(needed)")
         self.idle = reachable
         self.avoided = avoided
+        self.current = current
         self.needed = needed
         self.primaries = primaries ?? reachable
         self.primariesNeeded = primariesNeeded
@@ -149,8 +153,29 @@ package struct GetMachine: Sendable {
             self.digestAsked = self.digestAsked.union(asked)
             return .askDigest(asked)
         }
+        if let current = self.current, let step = self.stepToReach(current) { return step }
         guard self.isEnough(self.answered) else { return .wait }
         return self.conclusion()
+    }
+
+    /// Returns nil once one of the `current` owners has answered, or no owner is left to wait for.
+    private mutating func stepToReach(_ current: SlotSet) -> Step? {
+        guard self.answered.intersection(current).isEmpty else { return nil }
+        guard self.waiting.intersection(current).isEmpty else { return .wait }
+        var asked = self.idle.intersection(self.primaries)
+        if let slot = self.next(from: asked.intersection(current)) {
+            asked = SlotSet()
+            asked.insert(slot)
+        }
+        guard !asked.isEmpty else {
+            guard self.waiting.intersection(self.primaries).isEmpty else { return .wait }
+            // The current owners have failed, so the key may exist although the others lack it.
+            let isUnproven = !current.isEmpty && self.stale(against: 0).isEmpty
+            return isUnproven ? .short(got: min(self.answered.count, self.needed - 1)) : nil
+        }
+        self.idle = self.idle.subtracting(asked)
+        self.digestAsked = self.digestAsked.union(asked)
+        return .askDigest(asked)
     }
 
     private func isEnough(_ slots: SlotSet) -> Bool {
@@ -167,7 +192,8 @@ package struct GetMachine: Sendable {
 
     /// Picks an idle replica. Owners are preferred, because fallbacks store only hints.
     private func next(from idle: SlotSet) -> Int? {
-        let owners = idle.intersection(self.primaries)
+        var owners = idle.intersection(self.primaries)
+        if let current = self.current, !owners.intersection(current).isEmpty { owners = owners.intersection(current) }
         let prompt = owners.subtracting(self.avoided)
         return prompt.intersection(self.preferred).first ?? prompt.first ?? owners.first ?? idle.first
     }

@@ -179,7 +179,7 @@ extension Node {
         again.machine = GetMachine(
             reachable: self.reachablePlaces(operation.replicas), needed: operation.machine.needed,
             primaries: operation.machine.primaries, primariesNeeded: operation.machine.primariesNeeded,
-            avoided: operation.machine.avoided)
+            avoided: operation.machine.avoided, current: operation.machine.current)
         self.beginGet(again)
     }
 

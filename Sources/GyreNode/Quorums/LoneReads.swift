@@ -18,7 +18,7 @@ extension Node {
     /// closure `record` returns the local record if it is available in memory.
     package mutating func readAlone(_ name: ObjectName, at now: Now, record: () -> ByteBuffer?) -> ClientResponse? {
         guard !self.isNoMember, !self.repairs.mustRebuild, !self.isInGap(name.token),
-            !self.isLearningTime(at: now.instant),
+            !self.isLearningTime(at: now.instant), !self.isCatchingUp(self.me),
             self.transactions.prepared.isEmpty || self.transactions.prepared[name] == nil,
             self.ring.owners(of: self.ring.partition(of: name.token)).slot(of: self.me) != nil, let record = record()
         else { return nil }

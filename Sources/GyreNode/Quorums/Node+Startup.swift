@@ -61,12 +61,13 @@ extension Node {
         switch request {
         case .get(let get):
             if let id = get.lock, self.transactions.requests[id] != nil { return false }
-            return self.needsOwners(request, of: get.name, locks: get.lock != nil)
+            return self.awaitsBacklogs || self.needsOwners(request, of: get.name, locks: get.lock != nil)
         case .write(let write):
             // A locked write never waits here, because its lock could expire in the meantime.
             guard !self.isLocked(request) else { return false }
-            return self.startup.wouldOvertake(request) || self.needsOwners(request, of: write.name, locks: false)
-        case .list(let list): return self.expectsOwners(toList: list.bucket)
+            return self.startup.wouldOvertake(request) || self.delaysWrites
+                || self.needsOwners(request, of: write.name, locks: false)
+        case .list(let list): return self.awaitsBacklogs || self.expectsOwners(toList: list.bucket)
         case .admin(let admin): return self.needsConnections(admin)
         }
     }
@@ -88,9 +89,15 @@ extension Node {
         }
     }
 
+    /// Once the disk is confirmed, the return to the earlier author ID takes only a sync.
+    private var delaysWrites: Bool {
+        self.awaitsAuthor && (self.startup.phase == .connecting || self.isDiskConfirmedByAll && !self.isLinked)
+    }
+
     private mutating func needsOwners(_ request: ClientRequest, of name: ObjectName, locks: Bool) -> Bool {
         guard let needs = self.needed(by: request) else { return false }
         let isConnecting = self.startup.phase == .connecting
+        if locks, self.delaysWrites { return true }
         // Wait for all live owners: the write after the lock cannot wait, and its W is not known yet.
         if locks, isConnecting,
             self.allOwners(of: name.token).contains(where: { self.startup.expects($0) && self.membership.isAlive($0) })

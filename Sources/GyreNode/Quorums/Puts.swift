@@ -274,6 +274,7 @@ extension Node {
         let failure: Failure
         switch refusal {
         case .longContext(let context): return self.delegate(operation, context: context)
+        case .contextFull: failure = .fullVectorClock
         case .exists: failure = .exists
         case .journalChanged, .behind, .outbid, .promised, .superseded: failure = .conflict
         case .prepared: failure = .overloaded

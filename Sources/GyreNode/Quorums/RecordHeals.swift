@@ -14,6 +14,8 @@ struct HealOperation {
     let deadline: Instant
     /// Whether the heal settles for the copies that it can get.
     let acceptsLoss: Bool
+    /// Whether an owner's copy will be missing, so that the others count only if they are proven to be what was lost.
+    var needsProof: Bool
     var waiting: SlotSet
     var merged: Siblings
 }
@@ -21,7 +23,8 @@ struct HealOperation {
 /// Heals a record that fails its checksum, by replacing it with the merged records of all other owners.
 ///
 /// All owners are needed because the lost record may have contained dots that only one other node has seen. After a
-/// partial replacement, this node's later contexts could cover dots that it does not store.
+/// partial replacement, this node's later contexts could cover dots that it does not store. Fewer owners suffice only if
+/// the Merkle tree proves that their copy equals the lost record (`CorruptLeaves`).
 extension Node {
     /// Remembers that the record of `name` is corrupt, and heals it as soon as that is possible.
     mutating func beginHeal(_ name: ObjectName) {
@@ -40,18 +43,20 @@ extension Node {
         var waiting = localIndex == nil ? SlotSet() : self.reachableSlots(owners)
         guard !self.heals.contains(where: { $0.name == name }), !self.healedKeysInFlight.contains(name),
             self.heals.count < self.options.healsMax,
-            acceptsLoss || owners.count > 1 && waiting.count == owners.count
+            acceptsLoss || waiting.count > 1
         else { return false }
         // A proposal that the corrupt record contained must reach the other owners before they are asked, or never.
-        let isStrict = self.usesBallots(in: name.bucket) && !acceptsLoss
-        if isStrict, self.mayStillSend(name, to: owners) { return false }
+        let usesBallots = self.usesBallots(in: name.bucket) && !acceptsLoss
+        let needsProof =
+            !acceptsLoss && waiting.count < owners.count || usesBallots && self.mayStillSend(name, to: owners)
+        let isStrict = usesBallots && !needsProof
         self.event(.corruptRecord(name.token))
         if let localIndex { waiting.remove(localIndex) }
         // The size of a corrupt record is unknown, so allow time for a large one.
         let timeout = self.options.healTimeout + self.options.exchange.recordsAllowance
         let heal = HealOperation(
             name: name, owners: owners, started: self.now.instant, deadline: self.now.instant.advanced(by: timeout),
-            acceptsLoss: acceptsLoss, waiting: waiting, merged: Siblings())
+            acceptsLoss: acceptsLoss, needsProof: needsProof, waiting: waiting, merged: Siblings())
         guard !waiting.isEmpty else {
             self.finish(heal)
             return true
@@ -76,10 +81,7 @@ extension Node {
     /// Fetches a strict key's record from an owner whose earlier operations on the key have ended.
     mutating func onHealGatePassed(from node: NodeID, _ tag: UInt64, isInTime: Bool) {
         guard let index = self.heals.index(of: tag) else { return }
-        guard isInTime else {
-            _ = self.heals.remove(index)
-            return
-        }
+        if !isInTime { self.heals[index].needsProof = true }
         self.send(node, .fetch(tag: tag, name: self.heals[index].name, whole: true))
     }
 
@@ -98,9 +100,9 @@ extension Node {
             self.heals[index].merged.merge(siblings)
         case .absent: break
         case .corrupt where self.heals[index].acceptsLoss: break
-        case .digest, .corrupt, .overloaded:
-            _ = self.heals.remove(index)
-            return
+        // That rebuild may be waiting for this record.
+        case .overloaded where self.heals[index].acceptsLoss && self.isPeerRebuilding(node): break
+        case .digest, .corrupt, .overloaded: self.heals[index].needsProof = true
         }
         self.heals[index].waiting.remove(slot)
         guard self.heals[index].waiting.isEmpty else { return }
@@ -111,6 +113,11 @@ extension Node {
     /// Replaces the corrupt record. Without a replacement, it stays on disk until an operator accepts its loss.
     private mutating func finish(_ heal: HealOperation) {
         guard !heal.merged.isEmpty || heal.acceptsLoss else { return }
+        if heal.needsProof {
+            guard !heal.merged.isEmpty,
+                self.trees.proves(RecordDigest(of: heal.merged.encoded, name: heal.name), of: heal.name)
+            else { return }
+        }
         self.renewAuthor(before: heal)
         self.refuseUnprepared()
         self.healedKeysInFlight.insert(heal.name)

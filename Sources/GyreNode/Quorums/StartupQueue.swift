@@ -54,6 +54,9 @@ struct StartupQueue {
         self.reviewAt = .start
     }
 
+    /// Makes the next tick check whether the entries still have to wait.
+    mutating func review() { self.reviewAt = .start }
+
     mutating func append(_ entry: Entry) {
         self.entries.append(entry)
         self.reviewAt = min(self.reviewAt, entry.releaseAt)

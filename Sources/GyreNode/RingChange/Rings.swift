@@ -232,6 +232,11 @@ extension Node {
     mutating func resumeInRing() {
         let state = self.ringChange.state
         self.adoptClusterID(of: state)
+        if self.ringChange.isLost, let id = self.clusterID {
+            let me = self.membership.me
+            let owner = RingMember(node: me.node, place: me.node, weight: me.weight, zone: me.zone)
+            self.keepRing(RingState(version: 1, base: [owner], next: nil, clusterID: id))
+        }
         // This founder restarted during formation. Its cluster ID bars it from forming a new cluster, but not this one.
         if state.version == 0, self.clusterID != nil, state.nextClusterID == self.clusterID {
             self.ringChange.isConfirmed = true

@@ -85,8 +85,7 @@ extension Node {
             counters.append(StatusReport.Counter(name: figure.name, value: figure.value))
         }
         counters += self.transactionFigures + self.transferPace.counters + self.longContextCounters
-        counters += self.timeCounters + self.handoff.statusCounters + self.gaps.statusCounters
-        if self.trees.isSurveying { counters.append(StatusReport.Counter(name: StatusReport.storeVerifying, value: 1)) }
+        counters += self.timeCounters + self.handoff.statusCounters + self.shortfallCounters
         if diskFigures == nil { counters.append(StatusReport.Counter(name: StatusReport.figuresMissing, value: 1)) }
         if figures.isDamaged { counters.append(StatusReport.Counter(name: StatusReport.storeDamaged, value: 1)) }
         let quorumNodes = max(self.quorum.reads, self.quorum.writes)

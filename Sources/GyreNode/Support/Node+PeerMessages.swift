@@ -88,5 +88,10 @@ extension Node {
 
 extension PeerMessage {
     /// Whether the message is sent before the clock report, which must have arrived before a peer counts as reachable.
-    fileprivate var precedesGreeting: Bool { if case .repair(.storedLease) = self { true } else { false } }
+    fileprivate var precedesGreeting: Bool {
+        switch self {
+        case .repair(.storedLease), .repair(.finalLease), .repair(.memberLeases), .repair(.backlogs): true
+        default: false
+        }
+    }
 }

@@ -12,6 +12,8 @@ extension Node {
         self.peers.quiet.forget(node)
         self.peers.watch.add(node)
         self.greetWithLease(node, at: address)
+        self.tellMemberLeases(to: node)
+        self.tellBacklogs(to: node)
         self.greetWithClocks(node)
         if !self.locks.releasesOwed.isEmpty { self.sendReleasesOwed(to: node) }
         self.ringChange.witnesses[node] = nil

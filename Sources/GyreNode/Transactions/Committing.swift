@@ -105,7 +105,10 @@ extension Node {
             update = self.update(for: put, dot, proposal: proposal)
         }
         // This fails if the record already covers the dot, because the author lost its lock and wrote the key again.
-        guard let record = RecordRules.updated(read.record, update, name: write.name) else { throw .conflict }
+        guard let record = RecordRules.updated(read.record, update, name: write.name) else {
+            let isFull = RecordRules.longContext(of: read.record)?.entries.count == VersionVector.actorsMax
+            throw isFull ? .fullVectorClock : .conflict
+        }
         coordination.keys[place].record = record
         coordination.bytes += record.readableBytes
         guard coordination.bytes <= TransactionLimits.bytesMax else {

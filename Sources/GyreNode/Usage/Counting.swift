@@ -82,6 +82,7 @@ extension Node {
     /// exclude the writes of prepared transactions.
     mutating func keyCounts(of bucket: ByteBuffer) -> KeyCounts {
         var counts: [KeyCounts.Count?] = []
+        let isCurrent = !self.isCatchingUp(self.me)
         for partition in 0..<self.options.partitionCount {
             var sum = Usage()
             var isShared = false
@@ -91,7 +92,7 @@ extension Node {
             }
             // Listings and clears skip an empty partition, so a disputed clock must not make one appear empty.
             let isDoubtful = self.isTimeDisputed && sum.keys == 0 && sum.bytes > 0
-            let isExact = isKnown && !isShared && !isDoubtful && sum.keys >= 0
+            let isExact = isCurrent && isKnown && !isShared && !isDoubtful && sum.keys >= 0
             counts.append(isExact ? KeyCounts.Count(keys: sum.keys, mark: sum.mark) : nil)
         }
         let owners = self.ring.members.map(\.node).filter { $0 != self.me && self.isReachable($0) }

@@ -16,6 +16,12 @@ struct MembersNote: Equatable, Sendable {
     var addresses: [PeerAddress] = []
     /// Whether any client may administer the cluster. It is false if the note is missing.
     var isOpen = false
+    private(set) var exists = true
+
+    static func file(in directory: DataDirectory) -> NoteFile { NoteFile(Self.fileName, in: directory) }
+
+    /// Whether a node that may have lost its users must require a login. Without the note, only other members can tell.
+    func requiresLogin(isAlone: Bool) -> Bool { !self.isOpen && (self.exists || isAlone) }
 
     init(addresses: [PeerAddress], isOpen: Bool) {
         self.addresses = Array(addresses.sorted().prefix(Self.addressesMax))
@@ -24,7 +30,8 @@ struct MembersNote: Equatable, Sendable {
 
     /// Reads the note. An unreadable one is empty.
     init(in directory: String) {
-        let bytes = (try? NoteFile(Self.fileName, inDirectory: directory).read()) ?? []
+        let bytes = (try? NoteFile.read(Self.fileName, inDirectory: directory)) ?? []
+        self.exists = !bytes.isEmpty
         let lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n")
         self.isOpen = lines.first.map { $0 == Self.openLine } ?? false
         self.addresses = lines.dropFirst().compactMap { line in
@@ -35,10 +42,9 @@ struct MembersNote: Equatable, Sendable {
     }
 
     /// Writes the note on another thread, and then calls `onFailure` there if that has failed.
-    func write(in directory: String, onFailure: @escaping @Sendable () -> Void) {
+    func write(to file: NoteFile, onFailure: @escaping @Sendable () -> Void) {
         let lines = [self.isOpen ? Self.openLine : "auth on"] + self.addresses.map { "\($0.host) \($0.port)" }
         Self.queue.async {
-            let file = NoteFile(Self.fileName, inDirectory: directory)
             do { try file.replace(with: Array((lines.joined(separator: "\n") + "\n").utf8)) } catch {
                 // An outdated note could claim that authentication is off.
                 file.remove()

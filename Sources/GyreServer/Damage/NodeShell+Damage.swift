@@ -10,7 +10,8 @@ import NIOCore
 
 /// The shell's part in repairing the store (docs/internals/damage.md).
 struct RepairState {
-    var directory = ""
+    var membersFile: NoteFile?
+    var carriedSettings: CarriedSettings?
     /// Why the node does not restart to repair its store; nil if it does.
     var obstacle: String? = "this server cannot restart itself"
     /// Whether the node is stopping in order to start again.
@@ -18,6 +19,7 @@ struct RepairState {
     /// The note that was written last.
     var note: MembersNote?
     var hasDamagedTables: () -> Bool = { false }
+    var setScrubPeriod: (TimeSpan) -> Void = { _ in }
 }
 
 extension NodeShell {
@@ -25,7 +27,14 @@ extension NodeShell {
         switch alarm {
         case .logReplaced:
             self.log.error(
-                "the write-ahead log was deleted or truncated; saved its contents from memory, so nothing is lost")
+                "the write-ahead log was deleted or damaged; saved its contents from memory, so nothing is lost")
+        case .fileRestored(let name):
+            self.log.error(
+                "a file was deleted or damaged; wrote it again, so nothing is lost", metadata: ["file": "\(name)"])
+        case .fileUnsaved(let name, let reason):
+            self.log.error(
+                "a file was deleted, and cannot be written again yet; do not stop this node until that has succeeded",
+                metadata: ["file": "\(name)", "reason": "\(reason)"])
         case .lostValues(let file, let tokens):
             self.log.error(
                 "a value file is missing or truncated; fetching its records from other replicas",
@@ -38,7 +47,7 @@ extension NodeShell {
                     "the store is damaged", metadata: ["reason": "\(reason)", "advice": "\(obstacle)"])
             }
             self.log.error("the store is damaged; restarting to repair it", metadata: ["reason": "\(reason)"])
-            self.repair.isRestarting = true
+            self.noteRestart()
             self.beginStop()
         }
     }
@@ -67,9 +76,14 @@ extension NodeShell {
                 + "the ring and is rebuilt from the other nodes.")
     }
 
+    private func noteRestart() {
+        self.repair.isRestarting = true
+        if let settings = self.settings { self.repair.carriedSettings?.save(settings.allChanges) }
+    }
+
     private func restartAtOnce(_ message: Logger.Message, reason: String) {
         self.log.error(message, metadata: ["reason": "\(reason)"])
-        self.repair.isRestarting = true
+        self.noteRestart()
         self.finish(.success(()))
     }
 
@@ -77,10 +91,10 @@ extension NodeShell {
     func noteMembers() {
         let others = self.members.filter { $0.node != self.identity.node && $0.state != .removed }
         let note = MembersNote(addresses: others.map(\.address), isOpen: self.access.mode != .on)
-        guard note != self.repair.note, !self.repair.directory.isEmpty else { return }
+        guard note != self.repair.note, let file = self.repair.membersFile else { return }
         self.repair.note = note
         let log = self.log
-        note.write(in: self.repair.directory) { log.warning("cannot write the file 'members' in the data directory") }
+        note.write(to: file) { log.warning("cannot write the file 'members' in the data directory") }
     }
 
     var damageReport: DamageReport {

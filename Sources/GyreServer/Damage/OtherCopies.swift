@@ -3,6 +3,18 @@ import GyreMembership
 import GyreMessages
 import NIOCore
 
+/// Why a damaged store is not rebuilt from the other nodes.
+struct RebuildObstacle {
+    var text: String
+    /// Whether no other node, running or not, can have all the data. Only then is an operator advised to accept a loss.
+    let mayBeLastCopy: Bool
+
+    init(_ text: String, mayBeLastCopy: Bool = false) {
+        self.text = text
+        self.mayBeLastCopy = mayBeLastCopy
+    }
+}
+
 /// The state of the other members' stores, on which a node bases the decision to give up its own.
 struct OtherCopies {
     /// The cluster's N; nil if no member that knows this node has answered.
@@ -14,6 +26,9 @@ struct OtherCopies {
     private(set) var damaged: [String] = []
     /// The names of the members whose whole stores are unusable, outdated or being rebuilt.
     private(set) var lost: [String] = []
+
+    /// Whether an address that was asked has neither answered nor refused because of its own store.
+    private var hasSilentAddress = false
 
     /// `refusing` are the addresses of the nodes that wait with an unusable or outdated store.
     init(besides me: NodeID, reports: [StatusReport], refusing: [PeerAddress]) {
@@ -32,9 +47,7 @@ struct OtherCopies {
                 self.lost.append(record.name)
             } else if report == nil || has(StatusReport.figuresMissing) {
                 self.silent.append(record.name)
-            } else if has(
-                StatusReport.storeDamaged, StatusReport.gapLeaves, StatusReport.corruptKeys, StatusReport.storeVerifying
-            ) {
+            } else if report?.shortfall.isDisjoint(with: .damage) == false {
                 self.damaged.append(record.name)
             } else {
                 self.intact += 1
@@ -56,17 +69,28 @@ struct OtherCopies {
             Array(Set(members.map(\.address)).subtracting(first + [own])).sorted(), on: loop)
         reports += rest.reports
         refusing += rest.refusing
-        return OtherCopies(besides: me, reports: reports, refusing: refusing)
+        var copies = OtherCopies(besides: me, reports: reports, refusing: refusing)
+        copies.hasSilentAddress = first.contains { !refusing.contains($0) }
+        return copies
     }
 
     /// Why a damaged store must not be given up now; nil if all other copies are intact.
-    var obstacleToRebuild: String? {
-        guard let replicas = self.replicas else { return "no other node answers" }
-        if replicas == 1 { return "the cluster keeps only 1 replica" }
+    var obstacleToRebuild: RebuildObstacle? {
+        guard let replicas = self.replicas else {
+            return self.hasSilentAddress
+                ? RebuildObstacle("no other node answers")
+                : RebuildObstacle("no other node has a usable store", mayBeLastCopy: true)
+        }
+        if replicas == 1 { return RebuildObstacle("the cluster keeps only 1 replica", mayBeLastCopy: true) }
+        if !self.silent.isEmpty {
+            return RebuildObstacle("there is no answer from \(self.silent.sorted().joined(separator: ", "))")
+        }
         let troubled = (self.lost + self.damaged).sorted()
-        if !troubled.isEmpty { return "the data on \(troubled.joined(separator: ", ")) is incomplete too" }
-        if !self.silent.isEmpty { return "there is no answer from \(self.silent.sorted().joined(separator: ", "))" }
-        return self.intact == 0 ? "the cluster has no other node" : nil
+        if !troubled.isEmpty {
+            return RebuildObstacle(
+                "the data on \(troubled.joined(separator: ", ")) is incomplete too", mayBeLastCopy: true)
+        }
+        return self.intact == 0 ? RebuildObstacle("the cluster has no other node", mayBeLastCopy: true) : nil
     }
 
     /// Whether an outdated store may be the best copy of some partition, because of the members that do not answer.

@@ -28,9 +28,10 @@ struct StoreDecisions {
         let summary = "is damaged (\(cause.prefix(300)))"
         let node = WaitingNode(self.options, node: identity?.node, reason: summary, cause: cause, isOpen: isOpen)
         self.log.error("the store is damaged and cannot be opened", metadata: ["reason": "\(cause)"])
-        try await node.listen(self.options, self.tls, on: self.loop, self.log)
+        try await node.listen(self.options, in: directory.pinned, self.tls, on: self.loop, self.log)
         while !node.isLossAccepted, let obstacle = await self.obstacle(directory, identity, note) {
-            let reason = "\(summary), and is not rebuilt because \(obstacle). \(self.advice(isOpen: isOpen))"
+            let advice = obstacle.mayBeLastCopy ? " \(self.advice(isOpen: isOpen))" : ""
+            let reason = "\(summary), and is not rebuilt because \(obstacle.text).\(advice)"
             if node.explain(reason) { self.log.error("\(node.refusal)") }
             try? await Task.sleep(for: Self.lookInterval)
         }
@@ -47,15 +48,26 @@ struct StoreDecisions {
             + "gyre repair --accept-loss \(target)"
     }
 
-    private func obstacle(_ directory: ClosedDirectory, _ identity: NodeIdentity?, _ note: MembersNote) async -> String?
+    private func obstacle(_ directory: ClosedDirectory, _ identity: NodeIdentity?, _ note: MembersNote) async
+        -> RebuildObstacle?
     {
-        guard self.options.repairsItself else { return "--auto-repair is off" }
-        guard let identity else { return "its identity.json is missing" }
-        if identity.numbers?.replicas == 1 { return "the cluster keeps only 1 replica" }
-        let obstacle =
-            await self.otherCopies(identity, note.addresses).obstacleToRebuild
-            ?? (directory.fitsSecondStore ? nil : "its disk has no room for a second store")
-        return obstacle.map { "\($0). It continues by itself once that changes" }
+        guard let identity else { return RebuildObstacle("its identity.json is missing", mayBeLastCopy: true) }
+        if identity.numbers?.replicas == 1 {
+            return RebuildObstacle("the cluster keeps only 1 replica", mayBeLastCopy: true)
+        }
+        if var obstacle = await self.otherCopies(identity, note.addresses).obstacleToRebuild {
+            if self.options.repairsItself, !obstacle.mayBeLastCopy {
+                obstacle.text += ". It continues by itself once that changes"
+            }
+            return obstacle
+        }
+        if !self.options.repairsItself {
+            return RebuildObstacle("--auto-repair is off. Restart it with --auto-repair on")
+        }
+        return directory.fitsSecondStore
+            ? nil
+            : RebuildObstacle(
+                "its disk has no room for a second store. Free some space, or move the store to another disk")
     }
 
     private func otherCopies(_ identity: NodeIdentity, _ addresses: [PeerAddress]) async -> OtherCopies {
@@ -70,7 +82,7 @@ struct StoreDecisions {
     func settle(outdated directory: DataDirectory, members: [PeerAddress]) async throws(ServerError) {
         let node = WaitingNode(
             self.options, node: directory.identity.node, reason: "is an outdated copy", cause: nil, isOpen: false)
-        try await node.listen(self.options, self.tls, on: self.loop, self.log)
+        try await node.listen(self.options, in: directory.pinned, self.tls, on: self.loop, self.log)
         var others = await self.otherCopies(directory.identity, members)
         var looks = 1
         while others.lost.isEmpty, others.replicas != 1,

@@ -2,6 +2,7 @@ import GyreBase
 import GyreInquiries
 import GyreMembership
 import GyreMessages
+import GyreSystem
 import GyreTLS
 import GyreWire
 import Logging
@@ -50,7 +51,10 @@ final class WaitingNode: Sendable {
     /// Returns whether the reason has changed.
     func explain(_ reason: String) -> Bool { self.state.withLock { exchange(&$0.reason, with: reason) != reason } }
 
-    func listen(_ options: ServerOptions, _ tls: ServerTLS?, on loop: any EventLoop, _ log: Logger)
+    func listen(
+        _ options: ServerOptions, in directory: PinnedDirectory, _ tls: ServerTLS?, on loop: any EventLoop,
+        _ log: Logger
+    )
         async throws(ServerError)
     {
         let door = tls?.door(PlainRefusal.native)
@@ -61,8 +65,8 @@ final class WaitingNode: Sendable {
             self.listeners.withLock { $0.append(listener) }
         } catch { throw .cannotListen(Listeners.explanation(error, options.listen, "--listen")) }
         let bootstrap = self.bootstrap(loop, nil, isOwner: true)
-        guard let socket = await Listeners.bindAdminSocket(bootstrap, in: options.dataDirectory, log) else { return }
-        self.listeners.withLock { $0.append(socket.listener) }
+        guard let socket = await Listeners.bindAdminSocket(bootstrap, in: directory, log) else { return }
+        self.listeners.withLock { $0.append(socket) }
     }
 
     func close() async {

@@ -18,7 +18,7 @@ struct ServerSample {
     let residentBytes = ProcessFigures.residentBytes
     var storage: EngineSample?
     /// Whether the node is missing records that its store has lost.
-    var isIncomplete = false
+    var shortfall: Shortfall = []
     var spans: (written: UInt64, dropped: UInt64)?
     /// The certificate's expiry time, the time at which renewal is due, and the number of failed renewals. Nil if TLS
     /// is off.
@@ -70,6 +70,7 @@ struct ServerMetrics {
     private let auditDropped = Counter(label: "gyre_audit_dropped_total")
     private let diskSize = Gauge(label: "gyre_disk_size_bytes")
     private let storeDamaged = Gauge(label: "gyre_store_damaged")
+    private let catchingUp = Gauge(label: "gyre_catching_up")
     private let damagedDirectories = Gauge(label: "gyre_damaged_directories")
     private let faults = HealthFault.allCases.map { fault in
         (fault: fault, gauge: Gauge(label: "gyre_health_fault", dimensions: [("fault", fault.rawValue)]))
@@ -191,7 +192,9 @@ struct ServerMetrics {
         self.keptBytesMax.record(sample.keptBytesMax)
         self.loopDelay.record(Double(sample.loopDelay.nanoseconds) / 1e9)
         self.memory.record(sample.residentBytes)
-        self.storeDamaged.record(sample.isIncomplete || sample.storage?.damage != nil ? 1 : 0)
+        let shortfall = sample.shortfall.union(sample.storage?.damage != nil ? .damagedFile : [])
+        self.storeDamaged.record(shortfall.isSubset(of: .catchingUp) ? 0 : 1)
+        self.catchingUp.record(shortfall.contains(.catchingUp) ? 1 : 0)
         self.damagedDirectories.record(sample.storage?.setAsideCount ?? 0)
         if let room = sample.storage?.room {
             self.diskFree.record(room.freeBytes)

@@ -12,7 +12,7 @@ extension NodeShell {
     /// recorded again within seconds.
     private static let dialFaultsMax = 2 * MembershipOptions.membersMax
     /// Reasons are truncated, because they may come from another process.
-    private static let reasonCharactersMax = 300
+    private static let reasonCharactersMax = 900
 
     /// Records why a dial of `address` failed. The record is kept until a dial succeeds.
     func noteFault(at address: PeerAddress, _ kind: LinkFault.Kind, _ reason: String) {

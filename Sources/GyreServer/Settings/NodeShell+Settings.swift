@@ -22,6 +22,11 @@ extension NodeShell {
                 clusterSupport: options.respCluster))
     }
 
+    /// Repeats the changes that the previous process had accepted before it restarted itself.
+    func restoreCarriedSettings() {
+        if let change = self.repair.carriedSettings?.take() { _ = self.change(change) }
+    }
+
     /// The current values of all settings.
     var settingsAnswer: SettingsQuestion.Answer {
         let quorum = self.node.quorum
@@ -39,6 +44,7 @@ extension NodeShell {
         self.settings = settings
         log.level = settings.level
         self.deliver(.tune(settings.tuning))
+        self.repair.setScrubPeriod(settings.tuning.scrubPeriod)
         self.log.handler.log(
             event: LogEvent(
                 level: .notice, message: "settings changed until the next restart",

@@ -53,6 +53,13 @@ package struct SettingsInForce: Sendable {
         for item in change.items { self.changes[item.name] = item.value == .atStart ? nil : item.value }
     }
 
+    /// All changes since the start, as one.
+    var allChanges: SettingsChange {
+        SettingsChange(
+            SettingsChange.Name.allCases.compactMap { name in self.changes[name].map { SettingsChange.Item(name, $0) } }
+        )
+    }
+
     /// The minimum level that is logged.
     var level: Logger.Level {
         guard case .level(let word) = self.changes[.logLevel] else { return self.startLevel }

@@ -191,6 +191,9 @@ extension ExchangeAnswer {
 /// - 5 ask gaps: u64 tag, u64 first token, u64 last token
 /// - 6 gaps: u64 tag, varint count (≤ 16), then that many u64
 /// - 7 stored lease: u64
+/// - 8 final lease: u64
+/// - 9 backlogs: varint count (≤ 4,096), then that many nodes
+/// - 10 member leases: varint count (≤ 4,096), then that many nodes, each followed by a u64
 extension RepairMessage {
     private enum Kind {
         // On the wire; never renumber.
@@ -201,6 +204,9 @@ extension RepairMessage {
         static let askGaps: UInt8 = 5
         static let gaps: UInt8 = 6
         static let storedLease: UInt8 = 7
+        static let finalLease: UInt8 = 8
+        static let backlogs: UInt8 = 9
+        static let memberLeases: UInt8 = 10
     }
 
     /// Appends the kind, followed by its fields.
@@ -232,6 +238,20 @@ extension RepairMessage {
         case .storedLease(let number):
             buffer.writeInteger(Kind.storedLease)
             buffer.writeInteger(number)
+        case .finalLease(let number):
+            buffer.writeInteger(Kind.finalLease)
+            buffer.writeInteger(number)
+        case .memberLeases(let numbers):
+            buffer.writeInteger(Kind.memberLeases)
+            try buffer.writeCount(numbers.count, countMax: Self.nodesMax)
+            for (node, number) in numbers.sorted(by: { $0.key < $1.key }) {
+                try buffer.writeNode(node)
+                buffer.writeInteger(number)
+            }
+        case .backlogs(let nodes):
+            buffer.writeInteger(Kind.backlogs)
+            try buffer.writeCount(nodes.count, countMax: Self.nodesMax)
+            for node in nodes { try buffer.writeNode(node) }
         }
     }
 
@@ -259,6 +279,20 @@ extension RepairMessage {
             }
             self = .gaps(tag: tag, words: words)
         case Kind.storedLease: self = .storedLease(try buffer.readFixed())
+        case Kind.finalLease: self = .finalLease(try buffer.readFixed())
+        case Kind.memberLeases:
+            var numbers: [NodeID: UInt64] = [:]
+            for _ in 0..<(try buffer.readCount(countMax: Self.nodesMax, elementBytesMin: 16)) {
+                let node = try buffer.readNode()
+                numbers[node] = try buffer.readFixed(as: UInt64.self)
+            }
+            self = .memberLeases(numbers)
+        case Kind.backlogs:
+            var nodes: [NodeID] = []
+            for _ in 0..<(try buffer.readCount(countMax: Self.nodesMax, elementBytesMin: 8)) {
+                nodes.append(try buffer.readNode())
+            }
+            self = .backlogs(nodes)
         default: throw .invalid(field: "repair message")
         }
     }

@@ -15,7 +15,7 @@ struct CanStopCommand: AsyncParsableCommand {
         abstract: "Check whether a node can stop without making requests fail.",
         discussion: """
             The answer is yes if every partition of the node keeps enough other owners: the largest of R, W and a \
-            majority, but at most N - 1. Owners that are down, degraded, rebuilding or about to stop do not count. \
+            majority, but at most N - 1. Owners that are down, degraded, about to stop, or lack data do not count. \
             Partitions with too few running owners for a quorum are ignored. The command does not stop the node.
 
             With --wait, the node announces that it is about to stop, so that several nodes take turns. The command \

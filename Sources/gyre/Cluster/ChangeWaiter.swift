@@ -74,6 +74,13 @@ struct ChangeWaiter {
 }
 
 extension ClusterStatus {
+    /// The ID that a node has now. It gets a new one whenever its store is rebuilt.
+    func successor(of node: NodeID) -> NodeID {
+        var current = node
+        for _ in self.members { current = self.members.first { $0.replaces == current }?.node ?? current }
+        return current
+    }
+
     /// The record that `node` reports of itself, which is never outdated; nil if it did not answer.
     func ownRecord(of node: NodeID) -> MemberRecord? {
         self.report(of: node)?.members.first { $0.record.node == node }?.record

@@ -59,7 +59,8 @@ struct JoinCommand: AsyncParsableCommand {
                 if self.wait {
                     var waiter = ChangeWaiter(client: client, isQuiet: self.cluster.json)
                     waiter.isCanceled = {
-                        $0.ownRecord(of: record.node).map { $0.isHeld && $0.state == .joining } ?? false
+                        $0.ownRecord(of: $0.successor(of: record.node)).map { $0.isHeld && $0.state == .joining }
+                            ?? false
                     }
                     try await waiter.wait("join \(name)") { status in
                         status.members.contains { $0.name == name && $0.state == .normal }
@@ -127,9 +128,14 @@ struct LeaveCommand: AsyncParsableCommand {
             try await client.change(.leave(self.name), isForced: self.force)
             if self.wait {
                 var waiter = ChangeWaiter(client: client, isQuiet: self.cluster.json)
-                waiter.isCanceled = { $0.ownRecord(of: node)?.state == .normal }
+                waiter.isCanceled = { status in
+                    // A node that has just begun a rebuild may not know yet that it was leaving.
+                    let current = status.successor(of: node)
+                    return status.ownRecord(of: current)?.state == .normal
+                        && !status.shortfall(of: current).contains(.rebuilding)
+                }
                 try await waiter.wait("leave \(self.name)") { status in
-                    status.members.first { $0.node == node }?.state == .removed
+                    status.members.first { $0.node == status.successor(of: node) }?.state == .removed
                 }
             }
             announce(

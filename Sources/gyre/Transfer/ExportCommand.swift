@@ -1,10 +1,15 @@
 import ArgumentParser
 import FoundationEssentials
+import GyreClient
+import GyreReports
 import GyreSystem
 import GyreTables
 
 /// Writes the keys of a cluster to a file that other programs read.
 struct ExportCommand: AsyncParsableCommand {
+    /// This is longer than the time over which nodes deliver a backlog of hints.
+    private static let catchUpWaitMax = Duration.seconds(90)
+
     static let configuration = CommandConfiguration(
         commandName: "export",
         abstract: "Export keys to a Redis RDB file, or to a JSON Lines or CSV file."
@@ -34,7 +39,7 @@ struct ExportCommand: AsyncParsableCommand {
             throw ValidationError(objection)
         }
         guard let style else {
-            return try await self.cluster.withClient { try await RDBExport(command: self, client: $0).run() }
+            return try await self.withCurrentOwners { try await RDBExport(command: self, client: $0).run() }
         }
         guard self.rdb.rdbVersion == nil, self.rdb.databases.isEmpty else {
             throw ValidationError(
@@ -42,7 +47,29 @@ struct ExportCommand: AsyncParsableCommand {
                     + "or CSV, name its bucket, such as --bucket redis:1"
             )
         }
-        try await self.cluster.withClient { try await TableExport.run(self, style, $0) }
+        try await self.withCurrentOwners { try await TableExport.run(self, style, $0) }
+    }
+
+    /// Runs `body` once every partition has an owner that is not catching up. Listings do not read hints.
+    private func withCurrentOwners(_ body: (GyreClient) async throws -> Void) async throws {
+        try await self.cluster.withClient { client in
+            let deadline = ContinuousClock.now + Self.catchUpWaitMax
+            var hasWaited = false
+            while case let count = try await client.rings(timeout: self.cluster.timeout.duration)
+                .partitionsWithoutCurrentOwner, count > 0
+            {
+                let cause = "all owners of \(countText(count, "partition")) are catching up on writes that they missed"
+                guard ContinuousClock.now < deadline else {
+                    throw CommandFailure(
+                        .quorumMissed,
+                        "cannot export all keys, because \(cause); try again when 'gyre status' reports healthy")
+                }
+                if !hasWaited { StandardStreams.writeError("waiting: \(cause)") }
+                hasWaited = true
+                try await Task.sleep(for: .seconds(1))
+            }
+            try await body(client)
+        }
     }
 
     /// Lets `fill` write a temporary file, and renames the file once it is complete. In a dry run, `fill` receives nil.

@@ -54,6 +54,7 @@ struct FakeHost: NodeContext {
 
     func isReachable(_ node: NodeID) -> Bool { !self.unreachable.contains(node) }
     func isRemoved(_ node: NodeID) -> Bool { false }
+    func isInGap(_ token: Token) -> Bool { false }
     func isInFlight(_ tag: UInt64) -> Bool { self.tagsHoldingRecords.contains(tag) }
 
     mutating func send(_ node: NodeID, _ message: PeerMessage) { self.sent.append((node, message)) }

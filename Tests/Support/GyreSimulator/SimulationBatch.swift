@@ -65,7 +65,9 @@ package struct SimulationBatch: Sendable {
 
     /// The coverage marks that no run reached, sorted by name. They are gaps in the test coverage.
     package func unmetMarks(of options: SimulationOptions) -> [CoverageMark] {
-        let special = CoverageMark.ofAddresses + CoverageMark.ofStrictKeys + CoverageMark.ofBackups
+        var special = CoverageMark.ofAddresses + CoverageMark.ofStrictKeys + CoverageMark.ofBackups
+        if !options.faults.contains(.fullDisk) { special.append(.diskFilled) }
+        if !options.faults.contains(.shutdown) { special.append(.shutDown) }
         var expected = CoverageMark.allCases.filter { !special.contains($0) }
         if options.faults.contains(.addresses) { expected = CoverageMark.ofAddresses }
         if options.faults.contains(.marks) { expected = [.changeCanceled, .canceledTooLate, .canceledByLoss] }

@@ -35,6 +35,10 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
     case repeatedPause = "repeated-pause"
     /// A node stays down for up to several minutes.
     case absence
+    /// A disk is full for a while.
+    case fullDisk = "full-disk"
+    /// Some or all nodes are stopped cleanly, and started again.
+    case shutdown
     /// Two clusters are founded, wiped and upgraded, and their nodes swap addresses. These runs use `IdentityWorld`,
     /// and choose their other faults themselves.
     case addresses
@@ -43,7 +47,12 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
     case marks
 
     /// The families that every workload can combine in one run. `--faults all` names these.
-    package static let ofOneCluster = Self.allCases.filter { ![.addresses, .marks, .pause].contains($0) }
+    package static let ofOneCluster = Self.allCases.filter {
+        !([.addresses, .marks, .pause] + Self.byName).contains($0)
+    }
+
+    /// The families that occur only if `--faults` names them, and then in every run.
+    package static let byName: [FaultClass] = [.fullDisk, .shutdown]
 
     /// The link and machine faults that do not change the cluster's configuration, in a fixed order.
     package static let ofMachines: [FaultClass] = [.network, .crash, .power, .clock, .disk]
@@ -332,6 +341,10 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case pausedRepeatedly
     /// A node began a long absence.
     case absent
+    /// A disk became full.
+    case diskFilled
+    /// A node was stopped cleanly.
+    case shutDown
     /// A node reported a fault of its own health.
     case healthFaultReported
     /// The final value of a key that was written with and without ballots was not older than any acknowledged write.

@@ -35,8 +35,9 @@ struct SimulateCommand: AsyncParsableCommand {
         help: """
             Faults to inject: all, none, or a comma-separated list of network, crash, power, clock, disk, membership, \
             replicas, upgrade, slow-disk, hung-disk, slow-link, repeated-pause, absence and, with --workload strict \
-            or backup, pause. Two values must be used alone: 'addresses' simulates two clusters that reuse each \
-            other's addresses, and 'marks' simulates only the messages that commit or cancel a ring change.
+            or backup, pause. The faults full-disk and shutdown are not part of 'all'. Two values must be used alone: \
+            'addresses' simulates two clusters that reuse each other's addresses, and 'marks' simulates only the \
+            messages that commit or cancel a ring change.
             """)
     var faults = "all"
 

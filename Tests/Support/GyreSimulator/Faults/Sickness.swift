@@ -14,6 +14,8 @@ enum Sickness: Hashable, Sendable {
     case isolation
     /// The machine is switched off.
     case absence
+    /// The disk has no free space, not even in its reserve.
+    case fullDisk
 
     /// Draws a sickness of the given family, which must be one of `FaultClass.ofSickness`.
     init(_ family: FaultClass, random: inout SeededRandom) {
@@ -29,7 +31,10 @@ enum Sickness: Hashable, Sendable {
             self = .pauses(length: .milliseconds(period * random.within(2...8) / 10), period: .milliseconds(period))
         case .absence:
             self = .absence
-        case .network, .crash, .power, .disk, .clock, .membership, .replicas, .upgrade, .pause, .addresses, .marks:
+        case .fullDisk:
+            self = .fullDisk
+        case .network, .crash, .power, .disk, .clock, .membership, .replicas, .upgrade, .pause, .addresses, .marks,
+            .shutdown:
             preconditionFailure("the family \(family) is not a sickness")
         }
     }
@@ -48,5 +53,6 @@ extension SimulationPlan {
         for family in FaultClass.ofSickness where options.faults.contains(family) {
             if !options.hasAllFaults || random.chance(quarters, in: 4) { self.faults.append(family) }
         }
+        self.faults += FaultClass.byName.filter(options.faults.contains)
     }
 }

@@ -42,7 +42,8 @@ extension SimWorld {
             guard self.plan.strict != nil, self.faultRandom.chance(1, in: 2) else { return try self.damageDisk() }
             self.stallDisk(of: Int(self.faultRandom.below(UInt64(self.nodes.count))))
         case .pause: self.pause(Int(self.faultRandom.below(UInt64(self.nodes.count))))
-        case .slowDisk, .hungDisk, .slowLink, .repeatedPause, .absence: try self.strikeWithSickness(fault)
+        case .slowDisk, .hungDisk, .slowLink, .repeatedPause, .absence, .fullDisk: try self.strikeWithSickness(fault)
+        case .shutdown: try self.shutDownSome()
         case .membership: try self.changeMembership()
         case .replicas: self.changeReplicas()
         case .upgrade: try self.continueUpgrade()
@@ -53,7 +54,9 @@ extension SimWorld {
     /// Damages tables, corrupts a record or destroys a whole disk. The last two strike only one node of a run.
     private func damageDisk() throws(Violation) {
         guard self.nodes.count > 1, !self.plan.hasSingleCopies, !self.hasLostDisk else { return }
-        if self.salvages.isWidespread { return try self.damageTables(at: 0) }
+        if self.salvages.isWidespread {
+            return try self.faultRandom.chance(1, in: 3) ? self.rotBesideOtherDamage() : self.damageTables(at: 0)
+        }
         let index = self.victim ?? Int(self.faultRandom.below(UInt64(self.nodes.count)))
         guard self.nodes[index].role == .member else { return }
         if self.salvagesStores, self.options.plantedBug != nil || self.faultRandom.chance(1, in: 2) {
@@ -110,7 +113,7 @@ extension SimWorld {
         }
         if self.members.contains(where: { $0.index != index && $0.isRolledBack }) {
             try self.stop(index, losingPower: false)
-            self.nodes[index].disk.keepOutdated()
+            self.nodes[index].disk.keepOutdated(at: self.nodes[index].clocks(at: self.queue.now).wall)
             self.renewAuthor(of: self.nodes[index])
         } else {
             self.nodes[index].isRolledBack = false

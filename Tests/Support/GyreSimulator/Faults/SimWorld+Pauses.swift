@@ -122,7 +122,8 @@ extension SimWorld {
             return self.keep(event, ifPaused: from) || self.keep(event, ifPaused: to)
         case .tick(let index, _), .frame(_, let index, _, _), .disconnect(let index, _, _), .closed(let index, _, _),
             .diskRead(let index, _, _, _), .diskAnswer(let index, _, _), .diskWrite(let index, _),
-            .diskSync(let index, _), .request(_, _, let index), .redis(let index, _, _):
+            .diskSync(let index, _), .request(_, _, let index), .redis(let index, _, _), .rest(let index, _),
+            .exit(let index, _):
             return self.keep(event, ifPaused: index)
         case .response, .clientWakes, .clientTimeout, .fault, .strike, .mend, .start, .resume, .race, .redisClient,
             .strictClient, .backup, .operatorSpeaks, .modeSwitch, .heal, .cure, .pauseAgain:
@@ -168,7 +169,7 @@ extension SimWorld {
         case .clock:
             self.skipTime(at: index)
         case .membership, .replicas, .upgrade, .addresses, .marks, .slowDisk, .hungDisk, .slowLink, .repeatedPause,
-            .absence:
+            .absence, .fullDisk, .shutdown:
             preconditionFailure("the family \(fault) is not aimed at requests")
         }
     }

@@ -16,6 +16,8 @@ struct SimSalvages {
     var earlier: [Int: [ObjectName: ByteBuffer]] = [:]
     /// The nodes that have not started since their salvage.
     var awaitingStart: Set<Int> = []
+    /// By key, the acknowledged writes of which no copy is left.
+    var lostWrites: [Int: [Acknowledged]] = [:]
 
     /// Whether two owners have lost the same record, so that the cluster may need an operator.
     var hasOverlap: Bool { self.losers.values.contains { $0.count > 1 } }
@@ -45,15 +47,41 @@ extension SimWorld {
         }
         let order = self.members.map(\.index).shuffled(using: &self.faultRandom)
         let count = self.plan.keepsOrder ? 1 : 1 + Int(self.faultRandom.below(UInt64(order.count)))
+        for node in order.prefix(count) {
+            try self.salvage(node, losing: self.drawLosses(at: node).filter { self.mayLose($0, at: node) })
+        }
+    }
+
+    /// Corrupts a record on any member, in a run in which several nodes are damaged.
+    func rotBesideOtherDamage() throws(Violation) {
+        guard self.strictClients == nil, self.options.plantedBug == nil,
+            let machine = self.members.randomElement(using: &self.faultRandom)
+        else { return }
+        let key = Int(self.faultRandom.below(UInt64(self.workload.names.count)))
+        let name = self.workload.names[key]
+        guard machine.disk.storedBody(name) != nil, self.owners(of: name, at: machine.index).count > 1,
+            self.mayLose(name, at: machine.index)
+        else { return }
+        self.salvages.losers[name, default: []].insert(machine.index)
+        try self.rot(key, at: machine.index, bit: self.faultRandom.next())
+        self.victim = -1
+    }
+
+    private func mayLose(_ name: ObjectName, at index: Int) -> Bool {
         // Only the oracle can tell which writes the loss of several copies excuses.
         let mayOverlap = self.options.seed % 4 == 0 && self.options.plantedBug == nil && !self.plan.clears
-        for node in order.prefix(count) {
-            let names = self.drawLosses(at: node).filter { name in
-                self.salvages.losers[name, default: []].isSubset(of: [node])
-                    || mayOverlap && self.oracle.index(of: name) != nil
-            }
-            try self.salvage(node, losing: names)
-        }
+        return self.salvages.losers[name, default: []].isSubset(of: [index])
+            || mayOverlap && self.oracle.index(of: name) != nil
+    }
+
+    /// INV 5: until an operator accepts the loss, a read that would have to see a lost write does not report its key as
+    /// absent. A lost disk leaves no trace of its keys, so this holds only for damage.
+    func checkAbsence(of key: Int, to get: GetRequest) throws(Violation) {
+        guard !self.hasLostDisk, self.marks[.lossAccepted] == nil, !self.keysDeleted.contains(key), !self.plan.clears,
+            let lost = self.salvages.lostWrites[key]?.first(where: { self.meets($0, get.reads) })
+        else { return }
+        throw Violation(
+            "INV 5", "a get reported \(get.name) as absent, although write \(lost.write) was lost to damage")
     }
 
     private func drawLosses(at index: Int) -> [ObjectName] {

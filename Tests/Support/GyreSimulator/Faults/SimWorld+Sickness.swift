@@ -1,6 +1,7 @@
 import GyreBase
+import GyreNode
 
-/// Slow and hung disks, slow links, repeated pauses and long absences.
+/// Slow, hung and full disks, slow links, repeated pauses and long absences.
 extension SimWorld {
     /// Gives a random member a `Sickness` for a while, unless too many members already have one.
     func strikeWithSickness(_ family: FaultClass) throws(Violation) {
@@ -40,7 +41,16 @@ extension SimWorld {
         case .absence:
             try self.stop(index, losingPower: true)
             self.mark(.absent)
+        case .fullDisk:
+            try self.reportRoom(to: index)
+            self.mark(.diskFilled)
         }
+    }
+
+    /// Tells a node whether its disk is full, as the server does after measuring it.
+    func reportRoom(to index: Int) throws(Violation) {
+        let isFull = self.nodes[index].sickness == .fullDisk
+        try self.feed(index, .room(DiskRoom(freeBytes: isFull ? 0 : 50 << 30, sizeBytes: 100 << 30)))
     }
 
     /// Ends the sickness of a machine, if it has one.
@@ -63,6 +73,8 @@ extension SimWorld {
             self.links.setIsolated(false, node: index)
         case .absence:
             try self.start(index)
+        case .fullDisk:
+            try self.reportRoom(to: index)
         }
     }
 

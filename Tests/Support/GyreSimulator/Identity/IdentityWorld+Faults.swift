@@ -61,7 +61,7 @@ extension IdentityWorld {
         case .addresses: self.swapAddresses()
         case .disk, .clock, .membership, .marks, .replicas, .upgrade, .pause, .slowDisk, .hungDisk, .slowLink,
             .repeatedPause,
-            .absence:
+            .absence, .fullDisk, .shutdown:
             preconditionFailure("\(fault) is not drawn in this world")
         }
     }

@@ -168,6 +168,10 @@ package final class RedisCluster {
         try self.wait(.seconds(30)) { self.host(node).isRingChanging }
     }
 
+    /// Begins a clean shutdown, which ends within `shutdownSpan`.
+    package func shutDown(_ node: Int) throws { try self.world.shutDown(node) }
+    package static let shutdownSpan = SimWorld.exitDelay
+
     /// Kills a node's process.
     package func kill(_ node: Int) throws { try self.world.stop(node, losingPower: false) }
     /// Cuts a node's power after it has handled `steps` messages and disk replies. Returns false, without cutting the

@@ -128,7 +128,7 @@ struct SimDisk: Sendable {
     }
 
     /// Stores what the server leaves for a node that keeps an outdated copy.
-    mutating func keepOutdated() {
+    mutating func keepOutdated(at now: WallTime) {
         let recovered = self.engine.recovered
         var gaps = recovered.gaps
         gaps.mustCompareAll = true
@@ -138,7 +138,8 @@ struct SimDisk: Sendable {
             self.engine.set(.ballots, to: ByteBuffer(integer: ceiling + 1 << 32))
         }
         var replies: [StorageReply] = []
-        let lease = StorageRequest.lease(StorageTag(rawValue: 0), ceiling: recovered.counterFloor + 1 << 32)
+        let lease = StorageRequest.lease(
+            StorageTag(rawValue: 0), ceiling: DotClock.leaseAfterLoss(leased: recovered.counterFloor, at: now))
         self.engine.stage([lease], into: &replies)
         self.engine.sync()
     }

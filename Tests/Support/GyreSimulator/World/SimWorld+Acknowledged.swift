@@ -60,6 +60,7 @@ extension SimWorld {
                     "INV 1",
                     "write \(write) was acknowledged as stored on \(copies) disks, but was lost with a single disk")
             }
+            self.salvages.lostWrites[key, default: []] += self.acknowledged[key].filter { $0.write == write }
             self.acknowledged[key].removeAll { $0.write == write }
         }
     }

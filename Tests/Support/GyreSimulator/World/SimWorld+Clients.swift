@@ -159,6 +159,9 @@ extension SimWorld {
             try self.check(siblings, operation)
         case .notFound(let context):
             if !context.isEmpty { self.mark(.tombstoneRead) }
+            if case .get(let get) = operation.request, self.isStrict(operation) {
+                try self.checkAbsence(of: operation.key, to: get)
+            }
             var siblings = Siblings()
             siblings.delete(seen: .given(context))
             try self.check(siblings, operation)
@@ -187,8 +190,11 @@ extension SimWorld {
         guard case .get(let get) = operation.request else { return }
         // The final reads query every owner after all hints are delivered, so they must see every write.
         let isFinal = operation.client == nil
-        let due = operation.before.filter { isFinal || self.isStrict(operation) && self.meets($0, get.reads) }
-            .map(\.write)
+        // If damage has taken a write from all owners that acknowledged it, only hints may have it for now.
+        let lostCopies = self.plan.isSloppy ? self.lostCopies(operation.key) : 0
+        let due = operation.before.filter {
+            isFinal || self.isStrict(operation) && self.meets($0, get.reads) && $0.writes > lostCopies
+        }.map(\.write)
         if let missed = self.oracle.missing(from: record, of: name, acknowledged: due) {
             throw Violation(
                 "INV 5",

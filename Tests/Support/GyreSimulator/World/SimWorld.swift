@@ -242,6 +242,9 @@ final class SimWorld {
             guard number == self.partitionNumber else { return }
             self.links.mendAll()
         case .start(let node): try self.start(node)
+        case .rest(let node, let incarnation):
+            if self.nodes[node].incarnationNumber == incarnation { try self.feed(node, .rest) }
+        case .exit(let node, let incarnation): try self.onExit(node, incarnation: incarnation)
         case .operatorSpeaks(let request): try self.onOperator(request)
         case .race(let race, let runner): try self.onRace(race, runner)
         case .redisClient: self.onRedisClient()
@@ -337,6 +340,7 @@ final class SimWorld {
         machine.incarnation?.node.start(at: machine.clocks(at: self.queue.now), into: &self.effects)
         try self.carryOut(self.effects, of: index)
         self.queue.schedule(.tick(node: index, incarnation: machine.incarnationNumber), after: Self.tickInterval)
+        if machine.sickness == .fullDisk { try self.reportRoom(to: index) }
         if self.options.plantedBug == .closeGapEarly { try self.feed(index, .acceptLoss) }
     }
 

@@ -46,6 +46,10 @@ enum WorldEvent {
     case mend(number: UInt64)
     /// A node starts.
     case start(node: Int)
+    /// A node that is shutting down writes its last state.
+    case rest(node: Int, incarnation: UInt64)
+    /// The process of a node that is shutting down ends.
+    case exit(node: Int, incarnation: UInt64)
     /// A client in a `Race` takes its next step.
     case race(Int, runner: Int)
     /// The Redis clients send their next commands.

@@ -1,0 +1,25 @@
+package import GyreBase
+package import GyreMessages
+import GyreRing
+
+extension ClusterStatus {
+    /// What a member may lack, by its own report and by those of the nodes that have writes for it.
+    package func shortfall(of node: NodeID) -> Shortfall {
+        let names = [StatusReport.backlogPrefix, StatusReport.missedPartitions].map { $0 + node.description }
+        let isOwed = self.reports.contains { report in names.contains { report.counter($0) != nil } }
+        return (self.report(of: node)?.shortfall ?? []).union(isOwed ? .catchingUp : [])
+    }
+}
+
+extension ClusterRings {
+    /// The number of partitions whose running owners are all catching up. Some of their keys may exist only in hints.
+    package var partitionsWithoutCurrentOwner: Int {
+        let running = self.status.reports.map(\.me)
+        let behind = Set(running.filter { self.status.shortfall(of: $0).contains(.catchingUp) })
+        guard !behind.isEmpty, !self.base.members.isEmpty else { return 0 }
+        return (0..<self.base.options.partitionCount).count { index in
+            let owners = self.base.owners(of: PartitionID(index: index)).filter(running.contains)
+            return !owners.isEmpty && owners.allSatisfy(behind.contains)
+        }
+    }
+}

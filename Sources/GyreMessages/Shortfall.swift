@@ -1,0 +1,51 @@
+/// The reasons why a replica may lack acknowledged writes. `gyre status`, `gyre can-stop`, `gyre export`, the decision to
+/// rebuild a store, and the metrics behind the alerts all use this one description.
+package struct Shortfall: OptionSet, Hashable, Sendable {
+    /// A table or the manifest is damaged, and has not been salvaged yet.
+    package static let damagedFile = Self(rawValue: 1 << 0)
+    /// The node is searching its store for lost records.
+    package static let verifying = Self(rawValue: 1 << 1)
+    /// The node has gaps or corrupt records.
+    package static let lostRecords = Self(rawValue: 1 << 2)
+    /// The store was kept although it is an outdated copy.
+    package static let outdated = Self(rawValue: 1 << 3)
+    /// The node is rebuilding a lost disk.
+    package static let rebuilding = Self(rawValue: 1 << 4)
+    /// Other nodes have yet to deliver writes that the node has missed.
+    package static let catchingUp = Self(rawValue: 1 << 5)
+
+    /// The store is known to be damaged.
+    package static let damage: Self = [.damagedFile, .verifying, .lostRecords]
+
+    package let rawValue: UInt8
+
+    package init(rawValue: UInt8) { self.rawValue = rawValue }
+
+    /// What a node's own status counters say about it.
+    package init(_ counters: [StatusReport.Counter]) {
+        self = []
+        for counter in counters where counter.value > 0 {
+            switch counter.name {
+            case StatusReport.storeDamaged: self.insert(.damagedFile)
+            case StatusReport.storeVerifying: self.insert(.verifying)
+            case StatusReport.gapLeaves, StatusReport.corruptKeys: self.insert(.lostRecords)
+            case StatusReport.storeOutdated: self.insert(.outdated)
+            case StatusReport.rebuildingDisk: self.insert(.rebuilding)
+            case StatusReport.catchingUp: self.insert(.catchingUp)
+            default: break
+            }
+        }
+    }
+}
+
+extension StatusReport {
+    /// The counter that is 1 while the node rebuilds a lost disk.
+    package static let rebuildingDisk = "rebuilding_disk"
+    /// The counter that is 1 while the node knows that other nodes have writes for it.
+    package static let catchingUp = "catching_up"
+    /// The prefix of the counter that is 1 while the node has a lasting backlog for another. That node's ID follows.
+    package static let backlogPrefix = "backlog_for_"
+
+    /// What the node knows that it lacks.
+    package var shortfall: Shortfall { Shortfall(self.counters) }
+}
