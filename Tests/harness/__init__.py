@@ -12,6 +12,7 @@ Tests get a `Launcher` from the `cluster` fixture (plugin.py). Other programs us
   `node.metric(name)`
 - Cause a fault: `node.stop()`, `node.kill()`, `node.restart(binary=…)`, `with node.paused():`
 - Make a node sick: `faults = Faults(cluster)`, `cluster(5, env=faults.env)`, `with faults.slow_disk(node):`
+- Give a node its own file system: `harness.mounts.Mounts(cluster)`
 - Change the cluster: `nodes.add(zone="b")`, `nodes.start()`, `nodes.wait_until_healthy()`
 - Test TLS and users: `cluster(3, certificates=True)`, `node.require_login()`, `node.client("ops")`
 - Start other servers: `cluster(…)` again, `cluster.redis()`, `cluster.spawn(…)`, `cluster.port()`

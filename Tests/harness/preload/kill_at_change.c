@@ -1,15 +1,17 @@
 // Preloaded into a node: kills it before a write, rename or unlink, or after a rename, and names that point in its log.
 //
 // It counts these points for the paths that match the extended shell pattern TEST_KILL_FILES. TEST_KILL_AT_CHANGE is the number of the
-// fatal one, starting at 1.
+// fatal one, starting at 1. The pattern is matched against real paths, because a node reaches its files through /proc/self/fd.
 #define _GNU_SOURCE
 #include <fcntl.h>
 #include <fnmatch.h>
+#include <libgen.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -20,6 +22,15 @@ static void count_change(const char *point, const char *path) {
     if (++change_count != atoi(getenv("TEST_KILL_AT_CHANGE"))) return;
     dprintf(STDERR_FILENO, "killed %s %s\n", point, path);
     raise(SIGKILL);
+}
+
+// Only the directory is resolved, because the file may no longer exist.
+static void count_name_change(const char *point, const char *path) {
+    char directory[PATH_MAX];
+    char real[2 * PATH_MAX];
+    if (realpath(dirname(strdupa(path)), directory) == NULL) return;
+    snprintf(real, sizeof real, "%s/%s", directory, basename(strdupa(path)));
+    count_change(point, real);
 }
 
 static void count_write(int descriptor) {
@@ -40,13 +51,13 @@ ssize_t pwrite(int descriptor, const void *bytes, size_t count, off_t offset) {
 }
 
 int rename(const char *from, const char *to) {
-    count_change("before rename", from);
+    count_name_change("before rename", from);
     const int result = syscall(SYS_renameat2, AT_FDCWD, from, AT_FDCWD, to, 0);
-    if (result == 0) count_change("after rename", from);
+    if (result == 0) count_name_change("after rename", from);
     return result;
 }
 
 int unlink(const char *path) {
-    if (access(path, F_OK) == 0) count_change("before unlink", path);
+    if (access(path, F_OK) == 0) count_name_change("before unlink", path);
     return syscall(SYS_unlinkat, AT_FDCWD, path, 0);
 }

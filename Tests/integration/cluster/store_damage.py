@@ -1,12 +1,16 @@
 """Fills a cluster with known data, damages the files of its stores, and checks that every copy is whole again."""
 
+import os
 import re
 import shutil
 import struct
 
 from harness import until
 
+SECTOR_BYTES = 512
 PAGE_BYTES = 4096
+LOG_BLOCK_BYTES = 32768
+LOG_HEADER_BYTES = 7
 FILE_PATTERNS = {"table": "*.ldb", "log": "*.log", "manifest": "MANIFEST-*", "current": "CURRENT", "values": "values-*"}
 DAMAGES = ["bit", "page", "truncate", "delete"]
 # A short scrub finds damage that no client reads.
@@ -40,16 +44,39 @@ def handle(data, offset=0):
     return start, size, offset
 
 
-def object_blocks(node):
-    """The table, offset and keys of each block that contains only objects, starting with the oldest table."""
-    for table in sorted((node.data / "store").glob("*.ldb")):
+def index_block(data):
+    """The offset and size of the index of a LevelDB table."""
+    return handle(data, handle(data, len(data) - 48)[2])[:2]
+
+
+def blocks(directory):
+    """The table, offset and storage keys of each block in a data directory, starting with the oldest table."""
+    for table in sorted((directory / "store").glob("*.ldb")):
         data = table.read_bytes()
-        start, size, _ = handle(data, handle(data, len(data) - 48)[2])
-        for _, value in entries(data, start, size):
+        for _, value in entries(data, *index_block(data)):
             offset, length, _ = handle(value)
-            keys = [key[:-8] for key, _ in entries(data, offset, length)]
-            if keys and all(key[0] == 1 for key in keys):
-                yield table, offset, {key[10 + key[9] :].decode() for key in keys}
+            yield table, offset, [key[:-8] for key, _ in entries(data, offset, length)]
+
+
+def object_names(storage_keys):
+    return {key[10 + key[9] :].decode() for key in storage_keys if key[0] == 1}
+
+
+def object_blocks(node, directory=None):
+    """The table, offset and keys of each block that contains only objects, starting with the oldest table."""
+    for table, offset, keys in blocks(directory or node.data):
+        if keys and all(key[0] == 1 for key in keys):
+            yield table, offset, object_names(keys)
+
+
+def log_records(data):
+    """The start and end of each record of a LevelDB log."""
+    start = 0
+    while start + LOG_HEADER_BYTES <= len(data) and data[start + 6]:
+        end = start + LOG_HEADER_BYTES + int.from_bytes(data[start + 4 : start + 6], "little")
+        yield start, end
+        padding = -end % LOG_BLOCK_BYTES
+        start = end + (padding if padding < LOG_HEADER_BYTES else 0)
 
 
 def overwrite(path, offset, content):
@@ -86,6 +113,82 @@ def files_of(node, kind):
 
 def total(nodes, counter):
     return sum(row["counters"].get(counter, 0) for row in nodes[0].json("status")["nodes"] if row["counters"])
+
+
+def fill_disk(directory, free_bytes):
+    """Creates a file that leaves only this much space, and returns its path."""
+    filler = directory / "filler"
+    with filler.open("wb") as file:
+        os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(directory).free - free_bytes)
+    return filler
+
+
+def small_values(count, prefix="key"):
+    return {f"{prefix}:{number}": f"value-{number}" for number in range(count)}
+
+
+def large_values(count):
+    """Values that are stored in value files. Each begins with its key in angle brackets."""
+    return {f"large:{number}": f"<large:{number}>".ljust(20_000, "x") for number in range(count)}
+
+
+def corrupt_large_values(node, keys):
+    """Flips a bit in each of these `large_values` that the node has, and returns their keys."""
+    corrupt = []
+    for file in files_of(node, "values"):
+        content = file.read_bytes()
+        for key in keys:
+            if (offset := content.find(f"<{key}>".encode())) >= 0:
+                flip_bit(file, offset + 1000)
+                corrupt.append(key)
+    assert corrupt, f"{node.name} has none of the values"
+    return corrupt
+
+
+def members(node):
+    """The rows of `gyre status`, by name."""
+    return {row["name"]: row for row in node.json("status")["nodes"]}
+
+
+def in_batches(client, commands):
+    return [reply for first in range(0, len(commands), 100) for reply in client.pipeline(commands[first : first + 100])]
+
+
+def store(nodes, values, replicas=3):
+    """Writes new keys, and waits until all their owners have them. Returns `values`."""
+
+    def copies():
+        return sum(row["keys"] or 0 for row in members(nodes[0]).values())
+
+    expected = copies() + len(values) * min(replicas, len(nodes))
+    assert set(in_batches(nodes[0].client(), [("SET", *pair) for pair in values.items()])) == {"OK"}
+    until(lambda: copies() == expected, "all owners have the keys")
+    return values
+
+
+def wrong_replies(client, values):
+    """The beginning of each reply to GET that differs from the expected value, by key."""
+    replies = in_batches(client, [("GET", key) for key in values])
+    return {key: repr(reply)[:100] for key, reply in zip(values, replies, strict=True) if reply != values[key]}
+
+
+def assert_served(nodes, values):
+    for node in nodes:
+        wrong = wrong_replies(node.client(), values)
+        assert not wrong, f"{node.name} does not serve {len(wrong)} of {len(values)} keys, such as {min(wrong.items())}"
+
+
+def wait_until_connected(nodes):
+    """Waits until the running nodes get status reports from each other."""
+
+    def is_connected(node):
+        status = node.gyre("status", "--json", code=None)
+        answering = (
+            {row["name"] for row in status.json()["nodes"] if row["counters"] and row["state"] != "down"} if status.code == 0 else set()
+        )
+        return answering >= {other.name for other in nodes.running}
+
+    until(lambda: all(map(is_connected, nodes.running)), "the running nodes are connected")
 
 
 class KnownData:

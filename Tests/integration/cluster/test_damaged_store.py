@@ -87,7 +87,7 @@ def data(cluster):
 def test_damage_heals_or_is_reported(data):
     generator = random.Random(94)
     heal_one_node(data, "values", "delete", generator, is_running=True)
-    heal_one_node(data, "manifest", "bit", generator, is_running=False)
+    heal_one_node(data, "log", "delete", generator, is_running=False)
     assert (data.nodes[2].data / "damaged-1" / "store").is_dir()
     heal_all_nodes(data, generator)
     lose_all_copies(data, "key:500")
@@ -202,17 +202,17 @@ def test_keys_that_all_nodes_have_lost_are_reported_by_status_repair_and_backup(
     assert "corrupt or lost records that the backup may lack" in backup.stderr
 
 
-def test_with_authentication_a_store_is_rebuilt_and_only_its_owner_can_accept_a_loss(cluster):
+def test_with_authentication_a_store_is_rebuilt_and_no_remote_client_can_accept_a_loss(cluster):
     nodes = cluster(3, partitions=16)
     nodes[0].require_login()
     until(lambda: all((node.data / "members").read_text().startswith("auth on") for node in nodes), "all nodes require a login")
     victim = nodes[2]
     victim.stop()
-    for manifest in files_of(victim, "manifest"):
+    for manifest in [*files_of(victim, "manifest"), *(victim.data / "store").glob("MIRROR-*")]:
         manifest.unlink()
     victim.configure(auto_repair="off")
     victim.launch()
-    problem(victim, r"--auto-repair is off.*on its machine: gyre repair --accept-loss --node \S+/admin\.sock")
+    assert "--accept-loss" not in problem(victim, "--auto-repair is off. Restart it with --auto-repair on").string
     assert victim.gyre("repair", "--accept-loss", code=None).code != 0
     assert not (victim.data / "damaged-1").exists()
 

@@ -5,6 +5,7 @@ import re
 
 import pytest
 from harness import until
+from store_damage import LOG_BLOCK_BYTES, SECTOR_BYTES
 
 
 def lose_unsynced_writes(node):
@@ -45,22 +46,26 @@ def test_transactions_survive_a_power_failure_of_all_nodes(cluster, rounds):
 def test_a_torn_merge_is_repeated_from_the_prepared_entry(cluster):
     (node,) = cluster(1)
     client = node.client()
+    # Each merge includes a whole sector.
+    padding = "x" * 2 * SECTOR_BYTES
     for number in range(40):
-        assert client("MSET", "a", f"value-{number:02}", "b", f"value-{number:02}") == "OK"
+        value = f"value-{number:02}{padding}"
+        assert client("MSET", "a", value, "b", value) == "OK"
     node.kill()
 
     # A marker follows the 7 bytes of a log record's header and the 12 of a write's. Type 1 is a write in a single record.
     log = max((node.data / "store").glob("*.log"))
     data = bytearray(log.read_bytes())
     starts = [found.start() - 19 for found in re.finditer(b"\x01\x02\x00\x09\x11", data)]
-    starts = [start for start in starts if data[start + 6] == 1 and start % 32768 > 0]
+    starts = [start for start in starts if data[start + 6] == 1 and start % LOG_BLOCK_BYTES > 0]
     assert starts, "every merge was synced"
     start = starts[-1]
     end = start + 7 + int.from_bytes(data[start + 4 : start + 6], "little")
-    committed = max(re.findall(rb"value-\d\d", data[:start])).decode()
+    committed = max(re.findall(rb"value-\d\d", data[:start])).decode() + padding
 
-    # The power fails during the sync of that write. It has reached the disk, and the end of the merge before it has not.
-    data[start - 1] ^= 0xFF
+    # The power fails during the sync of that write. It has reached the disk, and a sector of the merge before it has not.
+    sector = data.rindex(padding.encode(), 0, start) // SECTOR_BYTES * SECTOR_BYTES + SECTOR_BYTES
+    data[sector : sector + SECTOR_BYTES] = bytes(SECTOR_BYTES)
     log.write_bytes(data[:end])
     node.start()
     assert "discarded an incomplete write" in node.log()

@@ -86,6 +86,17 @@ tests:
         exp_samples:
           - { labels: '{alertname="GyreNodeDegraded", instance="n1", fault="stalled-disk"}', value: 1 }
 
+  - name: one node catches up within a quarter of an hour, and another does not
+    interval: 1m
+    input_series:
+      - { series: 'gyre_catching_up{instance="n1"}', values: 0 1x14 0x14 }
+      - { series: 'gyre_catching_up{instance="n2"}', values: 0 1x29 }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (max_over_time(ALERTS{alertname="GyreNodeCatchesUp", alertstate="firing"}[30m]))
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="GyreNodeCatchesUp", instance="n2"}', value: 1 }
+
   - name: a transaction stays undecided
     interval: 1m
     input_series:
