@@ -41,7 +41,7 @@ extension Node {
 
     /// Begins asking the members whether the disk is an old copy. An author ID that was never used is kept in any case.
     mutating func recoverAuthor(_ recovered: RecoveredState) {
-        self.authors.leases = StoredLeases(recovered)
+        self.authors.leases = StoredLeases(recovered, leaseBlock: self.options.leaseBlock)
         guard recovered.counterFloor > 1 else { return }
         self.authors.isUndecided = !recovered.isAuthorUnused
         self.authors.mustPublish = true

@@ -30,13 +30,14 @@ struct StoredLeases {
     init() {}
 
     /// Reads the stored document. An unreadable one counts as empty, which only weakens the detection.
-    init(_ recovered: RecoveredState) {
+    init(_ recovered: RecoveredState, leaseBlock: UInt64) {
         self.floor = recovered.counterFloor
         guard var bytes = recovered.leases, let version = bytes.readInteger(as: UInt8.self),
             version == Self.version || version == Self.finalVersion,
-            let (published, _) = bytes.readMultipleIntegers(as: (UInt64, UInt64).self)
+            let (published, floor) = bytes.readMultipleIntegers(as: (UInt64, UInt64).self)
         else { return }
-        if published > 0 { self.published = published }
+        // A repair that keeps an outdated store skips the lost leases. The node must not be found behind again for them.
+        if published > 0, recovered.counterFloor &- floor < 2 * leaseBlock { self.published = published }
         while let (node, number) = bytes.readMultipleIntegers(as: (UInt64, UInt64).self) {
             self.members[NodeID(rawValue: node)] = number
         }
