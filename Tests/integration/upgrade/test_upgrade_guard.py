@@ -121,7 +121,7 @@ def test_node_refuses_to_start_beside_a_cluster_that_holds_an_older_format(clust
 def test_client_of_an_unsupported_release_is_refused(cluster, unsupported):
     (node,) = cluster(1, partitions=8)
     result = node.gyre("put", "cart", "apples", binary=unsupported, code=None)
-    assert result.code > 1 and "version" in result.stderr, result
+    assert result.code > 1 and "before 0.26.0" in result.stderr, result
     node.gyre("get", "cart", code=1)
 
 
