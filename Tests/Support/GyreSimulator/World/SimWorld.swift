@@ -445,7 +445,10 @@ final class SimWorld {
             case .event(.left):
                 try self.onLeft(index)
                 return
-            case .event(let event): try self.onEvent(event, of: index)
+            case .event(let event):
+                try self.onEvent(event, of: index)
+                // The event may have stopped the node, whose later effects must not reach its next incarnation.
+                if self.nodes[index].incarnation == nil { return }
             }
         }
     }
