@@ -26,7 +26,7 @@ extension SimulationPlan {
     /// The steps that few runs reach. They are always armed.
     private static let rareSteps: [RingStep] = [
         .clusterFormed, .foundingProposed, .foundingKept, .proposalsUnited, .standInForNewOwner, .comparisonPostponed,
-        .leaverRemoved, .placeTaken, .handoverSpoilt,
+        .leaverOutOfRing, .leaverRemoved, .placeTaken, .handoverSpoilt,
     ]
 
     /// Draws the steps at which an operator cancels, in half of the runs with ring changes.
