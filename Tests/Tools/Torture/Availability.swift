@@ -217,9 +217,11 @@ struct Availability {
         let ready = ContinuousClock.now
         try await self.cluster.waitUntilNormal(within: Self.back)
         let seen = ContinuousClock.now - ready
-        let status = try await self.cluster.gyre(["status", "--node", self.cluster.addresses[0]])
-        let lastLine = status.out.split(separator: "\n").last.map(String.init) ?? ""
-        try demand(status.code == 0 && lastLine == "healthy", "gyre status said: \(status.out)\(status.error)")
+        // The cluster is healthy only once the hints have been delivered.
+        try await wait(.seconds(30), until: "gyre status says healthy") {
+            let status = try await self.cluster.gyre(["status", "--node", self.cluster.addresses[0]])
+            return status.code == 0 && status.out.split(separator: "\n").last == "healthy"
+        }
         say(
             "availability: both are back and seen by all \(milliseconds(seen)) ms after their ready lines; "
                 + "status: healthy"
