@@ -17,7 +17,7 @@ struct ServerSample {
     let loopDelay: TimeSpan
     let residentBytes = ProcessFigures.residentBytes
     var storage: EngineSample?
-    /// Whether the node is missing records that its store has lost.
+    /// Why the replica may lack acknowledged writes.
     var shortfall: Shortfall = []
     var spans: (written: UInt64, dropped: UInt64)?
     /// The certificate's expiry time, the time at which renewal is due, and the number of failed renewals. Nil if TLS
