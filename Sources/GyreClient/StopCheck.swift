@@ -16,6 +16,8 @@ package struct StopCheck: Sendable {
         case damaged
         case catchingUp = "catching up"
         case stopping
+        /// The node that is to stop has the only descriptor of a deleted file.
+        case savingFile = "saving a deleted file"
     }
 
     /// An owner that must recover before the node can stop.
@@ -38,6 +40,7 @@ package struct StopCheck: Sendable {
         var partitions = Set<Int>()
         var blockers = Set<NodeID>()
         var needsAllOwners = false
+        let hasUnsavedFile = rings.status.shortfall(of: node).contains(.unsavedFile)
         for ring in [rings.base, rings.next].compactMap({ $0 }) where ring.members.contains(where: { $0.node == node })
         {
             let quorums = [StatusReport.readsSetting, StatusReport.writesSetting].flatMap {
@@ -48,6 +51,7 @@ package struct StopCheck: Sendable {
             needsAllOwners = needsAllOwners || quorums.contains { $0 >= ring.ownersPerPartition }
             for index in 0..<ring.options.partitionCount {
                 let all = ring.owners(of: PartitionID(index: index))
+                if hasUnsavedFile, all.contains(node) { partitions.insert(index) }
                 // A partition that already serves no request cannot get worse.
                 guard all.contains(node), all.count(where: owners.running.contains) >= quorums.min() ?? 1 else {
                     continue
@@ -59,10 +63,12 @@ package struct StopCheck: Sendable {
             }
         }
         self.partitions = partitions.count
-        self.blockers = blockers.sorted()
-            .map { Blocker(name: nodeName($0, among: rings.members), cause: owners.causes[$0] ?? .down) }
+        var causes = blockers.sorted().map { (node: $0, cause: owners.causes[$0] ?? .down) }
+        if hasUnsavedFile { causes.append((node, .savingFile)) }
+        self.blockers = causes.map { Blocker(name: nodeName($0.node, among: rings.members), cause: $0.cause) }
             .sorted { $0.name < $1.name }
-        self.isShutdown = owners.running.allSatisfy { rings.status.report(of: $0)?.isStopping ?? false }
+        self.isShutdown =
+            !hasUnsavedFile && owners.running.allSatisfy { rings.status.report(of: $0)?.isStopping ?? false }
         self.needsAllOwners = needsAllOwners
     }
 

@@ -86,7 +86,7 @@ extension Membership {
         self.me.incarnation = max(self.me.incarnation, Membership.raised(earlier.incarnation))
         if self.me.state == .joining || earlier.state == .removed { self.me.state = earlier.state }
         // Labels that an operator set survive a restart.
-        let kept = [MemberRecord.placeLabel, MemberRecord.holdLabel]
+        let kept = [MemberRecord.placeLabel, MemberRecord.holdLabel, MemberRecord.inheritedLabel]
         self.me.labels.removeAll { kept.contains($0.name) }
         self.me.labels.append(contentsOf: earlier.labels.filter { kept.contains($0.name) })
         self.me.labels.sort()

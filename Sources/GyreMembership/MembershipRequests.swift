@@ -8,6 +8,9 @@ extension MemberRecord {
     /// The name of the label that marks a node as waiting for an operator to give it a place in the ring.
     package static let holdLabel = "hold"
 
+    /// The name of the label with the version of the replaced identity's record whose requests the node has inherited.
+    static let inheritedLabel = "inherited"
+
     /// Whether the node waits for an operator before it takes a share of the ring.
     package var isHeld: Bool { self.labels.contains { $0.name == MemberRecord.holdLabel } }
 
@@ -62,11 +65,29 @@ extension Membership {
         self.finish(into: &effects)
     }
 
-    /// Takes over the operator's requests from the record that this node had before it lost its store.
-    package mutating func inheritRequests(of old: MemberRecord, into effects: inout [MembershipEffect]) {
-        if old.state == .leaving { return self.leave(into: &effects) }
-        if let place = old.placeTaken { return self.takePlace(place, into: &effects) }
-        if old.isHeld { self.hold(into: &effects) } else { self.stopWaiting(into: &effects) }
+    /// Takes over the operator's requests from the record that this node had before it lost its store. Returns false
+    /// if it has done so before, even in an earlier process, because the operator may have withdrawn them since.
+    package mutating func inheritRequests(of old: MemberRecord, into effects: inout [MembershipEffect]) -> Bool {
+        let inherited = self.me.labels.first { $0.name == MemberRecord.inheritedLabel }.flatMap { UInt64($0.value) }
+        if let inherited, inherited >= old.recordVersion { return false }
+        self.me.labels.removeAll { $0.name == MemberRecord.inheritedLabel }
+        self.me.labels.append(MemberLabel(name: MemberRecord.inheritedLabel, value: "\(old.recordVersion)"))
+        self.me.labels.sort()
+        self.raiseLocalRecord()
+        if old.state == .leaving {
+            self.leave(into: &effects)
+        } else if inherited != nil {
+            self.stay(into: &effects)
+        }
+        if let place = old.placeTaken {
+            self.takePlace(place, into: &effects)
+        } else if old.isHeld {
+            self.hold(into: &effects)
+        } else {
+            self.stopWaiting(into: &effects)
+        }
+        self.finish(into: &effects)
+        return true
     }
 
     /// Bans `node` permanently. Returns false if it is unknown or is this node.

@@ -13,9 +13,11 @@ package struct Shortfall: OptionSet, Hashable, Sendable {
     package static let rebuilding = Self(rawValue: 1 << 4)
     /// Other nodes have yet to deliver writes that the node has missed.
     package static let catchingUp = Self(rawValue: 1 << 5)
+    /// A file of the store was deleted and cannot be written again, so its contents end with the process.
+    package static let unsavedFile = Self(rawValue: 1 << 6)
 
     /// The store is known to be damaged.
-    package static let damage: Self = [.damagedFile, .verifying, .lostRecords]
+    package static let damage: Self = [.damagedFile, .verifying, .lostRecords, .unsavedFile]
 
     package let rawValue: UInt8
 
@@ -32,6 +34,7 @@ package struct Shortfall: OptionSet, Hashable, Sendable {
             case StatusReport.storeOutdated: self.insert(.outdated)
             case StatusReport.rebuildingDisk: self.insert(.rebuilding)
             case StatusReport.catchingUp: self.insert(.catchingUp)
+            case StatusReport.unsavedFile: self.insert(.unsavedFile)
             default: break
             }
         }
@@ -43,6 +46,8 @@ extension StatusReport {
     package static let rebuildingDisk = "rebuilding_disk"
     /// The counter that is 1 while the node knows that other nodes have writes for it.
     package static let catchingUp = "catching_up"
+    /// The counter that is 1 while only the node's process has the contents of a deleted file.
+    package static let unsavedFile = "unsaved_file"
     /// The prefix of the counter that is 1 while the node has a lasting backlog for another. That node's ID follows.
     package static let backlogPrefix = "backlog_for_"
 

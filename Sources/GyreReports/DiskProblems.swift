@@ -11,6 +11,11 @@ extension StatusSummary {
             let report = damage[row.record.node]
             let command = "gyre repair --accept-loss --node-name \(name)"
             var problems: [String] = []
+            if row.shortfall.contains(.unsavedFile) {
+                problems.append(
+                    "a file in the store of \(name) was deleted, and cannot be written again: do not stop \(name), "
+                        + "and remove the cause that its log names")
+            }
             if row.shortfall.contains(.damagedFile) {
                 let advice = report.map { $0.obstacle ?? "the node is restarting to repair it" } ?? "see the node's log"
                 problems.append("a file in the store of \(name) is corrupt: \(advice)")

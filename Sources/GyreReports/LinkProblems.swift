@@ -62,7 +62,9 @@ struct LinkProblems {
             by: \.fault.node)
         let answering = self.rows.count { $0.report != nil }
         var groups: [Group] = []
-        for row in self.rows where row.state != "down" {
+        // A node that rebuilds its store has a new identity, and the old one is not yet considered dead.
+        let replaced = self.rows.compactMap(\.record.replaces)
+        for row in self.rows where row.state != "down" && (row.report != nil || !replaced.contains(row.record.node)) {
             let failed = faults[row.record.node.rawValue, default: []].filter { !$0.fault.isAddressTaken }
             // A node that has just stopped is not yet considered dead. Do not report it as a network problem.
             if row.report == nil, !row.isLost, failed.count(where: { !$0.fault.isRefusal }) == answering { continue }

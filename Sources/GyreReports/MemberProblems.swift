@@ -114,7 +114,8 @@ struct MemberProblems {
 
     /// Reports running nodes that share a name.
     private var namesakes: [String] {
-        let living = self.rows.filter { !$0.isLost }
+        let replaced = self.rows.compactMap(\.record.replaces)
+        let living = self.rows.filter { !$0.isLost && ($0.report != nil || !replaced.contains($0.record.node)) }
         return Set(living.map(\.record.name)).sorted().compactMap { name in
             let all = living.filter { $0.record.name == name }
             guard all.count > 1 else { return nil }

@@ -220,7 +220,8 @@ extension GyreServer {
         shell.repair = RepairState(
             membersFile: MembersNote.file(in: directory), carriedSettings: CarriedSettings(in: directory, log),
             obstacle: Self.obstacleToRepair(options, directory),
-            hasDamagedTables: { engine.hasDamagedTables }, setScrubPeriod: { engine.scrubPeriod = $0.nanoseconds })
+            hasDamagedTables: { engine.hasDamagedTables }, hasUnsavedFile: { engine.hasUnsavedFile },
+            setScrubPeriod: { engine.scrubPeriod = $0.nanoseconds })
         shell.backupNote = BackupNote(in: directory, log)
         NotificationsNote.attach(to: shell.redis, in: directory, log)
         shell.notes = DirectoryNotes(

@@ -25,6 +25,9 @@ extension NodeShell {
         if self.foundingWait.isWaiting {
             report.counters.append(StatusReport.Counter(name: FoundingQuestion.counter, value: 1))
         }
+        if self.repair.hasUnsavedFile() {
+            report.counters.append(StatusReport.Counter(name: StatusReport.unsavedFile, value: 1))
+        }
         if self.isAboutToStop { report.counters.append(StatusReport.Counter(name: StatusReport.stopping, value: 1)) }
         let isRecent = self.twinAt.map { self.now.instant.since($0) < .seconds(60) } ?? false
         report.counters.append(StatusReport.Counter(name: StatusReport.identityInUse, value: isRecent ? 1 : 0))

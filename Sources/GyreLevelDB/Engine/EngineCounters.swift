@@ -18,6 +18,7 @@ final class EngineCounters: Sendable {
     /// It is not an `Atomic<UInt64>`, whose `min` compares the numbers as signed in Swift 6.
     let firstExpiry = Mutex(Ending.firstExpiry)
     let setAsideCount = Atomic<Int>(0)
+    let hasUnsavedFile = Atomic<Bool>(false)
     private let hints = Mutex(HintTotals())
     private let groups = Mutex(CommitFigures())
     private let lastDamage = Mutex<String?>(nil)

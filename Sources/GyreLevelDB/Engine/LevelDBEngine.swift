@@ -316,6 +316,9 @@ package final class LevelDBEngine: Sendable {
     /// LevelDB's most recent corruption message, or nil if it has found no corruption.
     package var damage: String? { self.counters.damage }
 
+    /// Whether a deleted file has yet to be written again.
+    package var hasUnsavedFile: Bool { self.counters.hasUnsavedFile.load(ordering: .relaxed) }
+
     /// The number of `damaged-N` directories beside the store, as of the last check.
     package var setAsideCount: Int { self.counters.setAsideCount.load(ordering: .relaxed) }
 

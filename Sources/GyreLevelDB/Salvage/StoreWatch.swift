@@ -100,6 +100,7 @@ struct StoreWatch {
         }
         let tables = Set(self.database.tableSizes.keys.map { Manifest.fileName($0, ".ldb") })
         alarms += self.deleted.restore { $0.hasPrefix(ValueFiles.prefix) || tables.contains($0) }
+        self.engine.counters.hasUnsavedFile.store(!self.deleted.isEmpty, ordering: .relaxed)
         if let directory = self.directory {
             let setAside = SetAside(in: directory.pinned.path)
             self.engine.counters.setAsideCount.store(setAside.numbers.count, ordering: .relaxed)

@@ -200,8 +200,6 @@ struct RingChangeState {
     var versions: [NodeID: UInt64] = [:]
     /// The state for replacing a dead node that has the same name as this node.
     var takeover = Takeover()
-    /// The version of the replaced identity's record from which this node has taken over the operator's requests.
-    var inheritedVersion: UInt64?
     /// Whether the store of the cluster's only member has lost the ring.
     var isLost = false
     /// The peers that know of this node's removal, and when each first showed that on its current connection.

@@ -88,15 +88,14 @@ extension Node {
     /// During a rebuild, continues what an operator had asked of this node's earlier identity. The first member that
     /// this node meets may have an outdated record of it.
     mutating func inheritRequests() {
+        // A node that takes over from another one has its own requests.
         guard self.repairs.mustRebuild, let old = self.membership.me.replaces,
             let record = self.membership.record(of: old), record.state != .removed,
-            record.recordVersion != self.ringChange.inheritedVersion
+            record.name == self.membership.me.name
         else { return }
-        self.ringChange.inheritedVersion = record.recordVersion
-        // A node that takes over from another one has its own requests.
-        guard record.name == self.membership.me.name else { return }
-        self.withMembership { membership, _, out in membership.inheritRequests(of: record, into: &out) }
-        self.announceLocalRecord()
+        var isNew = false
+        self.withMembership { membership, _, out in isNew = membership.inheritRequests(of: record, into: &out) }
+        if isNew { self.announceLocalRecord() }
     }
 
     /// Takes the position of the dead owner `old`, and begins to rebuild its data.

@@ -19,6 +19,7 @@ struct RepairState {
     /// The note that was written last.
     var note: MembersNote?
     var hasDamagedTables: () -> Bool = { false }
+    var hasUnsavedFile: () -> Bool = { false }
     var setScrubPeriod: (TimeSpan) -> Void = { _ in }
 }
 

@@ -14,6 +14,7 @@ struct EngineSample: Sendable {
     let room: DiskRoom?
     /// LevelDB's most recent corruption message.
     let damage: String?
+    let hasUnsavedFile: Bool
     /// The number of `damaged-N` directories.
     let setAsideCount: Int
 
@@ -23,6 +24,7 @@ struct EngineSample: Sendable {
         self.cache = engine.cacheFigures
         self.room = engine.room
         self.damage = engine.damage
+        self.hasUnsavedFile = engine.hasUnsavedFile
         self.setAsideCount = engine.setAsideCount
     }
 }

@@ -192,7 +192,9 @@ struct ServerMetrics {
         self.keptBytesMax.record(sample.keptBytesMax)
         self.loopDelay.record(Double(sample.loopDelay.nanoseconds) / 1e9)
         self.memory.record(sample.residentBytes)
-        let shortfall = sample.shortfall.union(sample.storage?.damage != nil ? .damagedFile : [])
+        var shortfall = sample.shortfall
+        if sample.storage?.damage != nil { shortfall.insert(.damagedFile) }
+        if sample.storage?.hasUnsavedFile == true { shortfall.insert(.unsavedFile) }
         self.storeDamaged.record(shortfall.isSubset(of: .catchingUp) ? 0 : 1)
         self.catchingUp.record(shortfall.contains(.catchingUp) ? 1 : 0)
         self.damagedDirectories.record(sample.storage?.setAsideCount ?? 0)

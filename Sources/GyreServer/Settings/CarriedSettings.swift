@@ -28,7 +28,7 @@ struct CarriedSettings {
         }
     }
 
-    private func report(_ error: any Error) {
+    func report(_ error: any Error) {
         self.log.error(
             "cannot keep the changed settings across the restart; set them again", metadata: ["reason": "\(error)"])
     }

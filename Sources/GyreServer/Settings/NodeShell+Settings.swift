@@ -24,7 +24,8 @@ extension NodeShell {
 
     /// Repeats the changes that the previous process had accepted before it restarted itself.
     func restoreCarriedSettings() {
-        if let change = self.repair.carriedSettings?.take() { _ = self.change(change) }
+        guard let carried = self.repair.carriedSettings, let change = carried.take() else { return }
+        if case .failure(let failure) = self.change(change) { carried.report(failure) }
     }
 
     /// The current values of all settings.

@@ -9,6 +9,7 @@ import GyreTables
 struct ExportCommand: AsyncParsableCommand {
     /// This is longer than the time over which nodes deliver a backlog of hints.
     private static let catchUpWaitMax = Duration.seconds(90)
+    private static let pollInterval = Duration.seconds(1)
 
     static let configuration = CommandConfiguration(
         commandName: "export",
@@ -50,26 +51,43 @@ struct ExportCommand: AsyncParsableCommand {
         try await self.withCurrentOwners { try await TableExport.run(self, style, $0) }
     }
 
-    /// Runs `body` once every partition has an owner that is not catching up. Listings do not read hints.
-    private func withCurrentOwners(_ body: (GyreClient) async throws -> Void) async throws {
+    /// Runs `body` once every partition has an owner that is not catching up, and fails if that ends meanwhile.
+    /// Listings do not read hints.
+    private func withCurrentOwners(_ body: @escaping @Sendable (GyreClient) async throws -> Void) async throws {
         try await self.cluster.withClient { client in
             let deadline = ContinuousClock.now + Self.catchUpWaitMax
             var hasWaited = false
-            while case let count = try await client.rings(timeout: self.cluster.timeout.duration)
-                .partitionsWithoutCurrentOwner, count > 0
-            {
-                let cause = "all owners of \(countText(count, "partition")) are catching up on writes that they missed"
-                guard ContinuousClock.now < deadline else {
-                    throw CommandFailure(
-                        .quorumMissed,
-                        "cannot export all keys, because \(cause); try again when 'gyre status' reports healthy")
-                }
+            while let cause = try await self.obstacle(client) {
+                guard ContinuousClock.now < deadline else { throw Self.failure(cause) }
                 if !hasWaited { StandardStreams.writeError("waiting: \(cause)") }
                 hasWaited = true
-                try await Task.sleep(for: .seconds(1))
+                try await Task.sleep(for: Self.pollInterval)
             }
-            try await body(client)
+            try await withThrowingTaskGroup(of: Void.self) { group in
+                group.addTask { try await body(client) }
+                group.addTask {
+                    while true {
+                        try await Task.sleep(for: Self.pollInterval)
+                        // If no node responds, the export reports that by itself.
+                        if let cause = try? await self.obstacle(client) { throw Self.failure(cause) }
+                    }
+                }
+                try await group.next()
+                group.cancelAll()
+            }
         }
+    }
+
+    /// Why listings may omit keys; nil if they do not.
+    private func obstacle(_ client: GyreClient) async throws -> String? {
+        let count = try await client.rings(timeout: self.cluster.timeout.duration).partitionsWithoutCurrentOwner
+        guard count > 0 else { return nil }
+        return "all owners of \(countText(count, "partition")) are catching up on writes that they missed"
+    }
+
+    private static func failure(_ cause: String) -> CommandFailure {
+        CommandFailure(
+            .quorumMissed, "cannot export all keys, because \(cause); try again when 'gyre status' reports healthy")
     }
 
     /// Lets `fill` write a temporary file, and renames the file once it is complete. In a dry run, `fill` receives nil.

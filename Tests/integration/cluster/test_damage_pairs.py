@@ -1,6 +1,6 @@
 """Disk damage beside a down node, a ring change, a full disk, or damage on another node loses no key and serves no wrong value.
 
-At most two stores are damaged, so every acknowledged write stays intact on some disk. The trials mostly wait, and therefore run
+A trial damages at most two stores, so every acknowledged write stays intact on some disk. The trials mostly wait, and therefore run
 concurrently, DAMAGE_PAIRS_JOBS at a time. A seed fixes the faults but not their timing. To repeat one, select it by its ID:
 
     Tests/run quick 'Tests/integration/cluster/test_damage_pairs.py::test_all_damages_beside_a_second_fault[17]' -m long
@@ -8,6 +8,7 @@ concurrently, DAMAGE_PAIRS_JOBS at a time. A seed fixes the faults but not their
 
 import collections
 import os
+import random
 import time
 import traceback
 from concurrent.futures import ThreadPoolExecutor
@@ -15,9 +16,10 @@ from dataclasses import dataclass
 from pathlib import Path
 
 import pytest
-from fault_pairs import PAIRS, Plan, Trial
-from harness import Launcher
+from fault_pairs import PAIRS, REPLICAS, Plan, Trial
+from harness import Launcher, is_error, until
 from harness.cli import ROOT
+from store_damage import assert_served, corrupt_large_values, in_batches, large_values, problem, store, wait_until_connected
 
 JOBS = int(os.environ.get("DAMAGE_PAIRS_JOBS", "6"))
 RESULTS = HEALED, NEEDED_OPERATOR, FAILED, SKIPPED = "healed by itself", "needed an operator", "failed", "skipped"
@@ -66,7 +68,7 @@ def print_counts(outcomes):
 @pytest.fixture(scope="module")
 def trials(request):
     """Starts the trials of all selected tests, and returns their futures by seed."""
-    seeds = [item.callspec.params["seed"] for item in request.session.items if item.path == request.path]
+    seeds = [item.callspec.params["seed"] for item in request.session.items if "trials" in item.fixturenames]
     pool = ThreadPoolExecutor(JOBS, thread_name_prefix="trial")
     futures = {seed: pool.submit(run_trial, Plan(seed)) for seed in dict.fromkeys(seeds)}
     yield futures
@@ -85,6 +87,35 @@ def assert_passed(trial):
 @pytest.mark.parametrize("seed", [4, 13, 14, 15])
 def test_damage_beside_a_second_fault(trials, seed):
     assert_passed(trials[seed])
+
+
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 10))])
+def test_damage_on_any_owners_loses_only_the_keys_without_an_intact_copy(cluster, seed):
+    generator = random.Random(seed)
+    nodes = cluster(generator.choice([3, 5]), scrub="1s")
+    values = store(nodes, large_values(40))
+    nodes.stop()
+    damaged = collections.Counter()
+    for node in nodes:
+        damaged.update(corrupt_large_values(node, [key for key in values if generator.random() < 0.6]))
+    lost = [key for key in values if damaged[key] == REPLICAS]
+    intact = {key: value for key, value in values.items() if key not in lost}
+    nodes.start(wait=False)
+    wait_until_connected(nodes)
+
+    def has_healed_the_others():
+        for node in nodes:
+            replies = dict(zip(values, in_batches(node.client(), [("GET", key) for key in values]), strict=True))
+            assert [key for key, reply in replies.items() if not is_error(reply) and reply != values[key]] == []
+            if any(is_error(replies[key]) for key in intact):
+                return False
+        return True
+
+    until(has_healed_the_others, "all keys with an intact copy are served")
+    for key in lost:
+        problem(nodes[0], f'"redis/{key}"')
+    until(lambda: nodes[0].gyre("repair", "--accept-loss") and nodes[0].is_healthy(len(nodes)), "the loss is accepted")
+    assert_served(nodes, intact | dict.fromkeys(lost))
 
 
 @pytest.mark.long

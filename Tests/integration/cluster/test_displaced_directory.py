@@ -118,8 +118,11 @@ def test_files_that_are_deleted_on_a_full_disk_are_written_again_once_there_is_r
         file.unlink()
     until(lambda: re.search("cannot be written again yet|restarting", node.log(since_start=True)), "the node has noticed the deletion")
     assert "do not stop this node" in node.log(since_start=True)
+    assert "do not stop n1" in node.gyre("status", "--check", code=1).stdout
+    assert "n1 is saving a deleted file" in node.gyre("can-stop", code=1).stdout
     filler.unlink()
     until(lambda: all(file.exists() for file in files), "the files exist again")
+    until(lambda: node.gyre("can-stop", code=None).code == 0, "the node can stop")
     node.kill()
     nodes.start()
     assert_served(nodes, values)

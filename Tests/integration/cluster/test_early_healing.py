@@ -1,6 +1,7 @@
 """Nodes find damage before a restart depends on the damaged bytes, heal what they can, and keep the operator's requests."""
 
 import re
+import shutil
 
 import pytest
 from harness import until
@@ -166,6 +167,31 @@ def test_a_node_that_is_rebuilt_during_its_leave_still_leaves(cluster):
     assert leaver.wait_for_exit() == 0
     nodes.wait_until_healthy()
     assert_served(nodes.running, values)
+
+
+def test_a_restart_during_a_rebuild_does_not_repeat_a_canceled_leave(cluster):
+    first, _, third, leaver = nodes = cluster(4, partitions=64)
+    values = store(nodes, small_values(100))
+    # Neither the leave nor the rebuild can end while n3 is down.
+    third.stop()
+    until(lambda: members(first)["n3"]["state"] == "down", "n3 is down")
+    first.gyre("leave", "n4")
+    until(lambda: members(first)["n4"]["state"] == "leaving", "n4 is leaving")
+    leaver.kill()
+    shutil.rmtree(leaver.data / "store")
+    leaver.start()
+
+    def state():
+        return next((row["state"] for row in first.json("status")["nodes"] if row["name"] == "n4" and row["counters"]), None)
+
+    until(lambda: state() == "leaving", "the new identity is leaving")
+    first.gyre("cancel")
+    until(lambda: state() == "normal", "the leave is canceled")
+    leaver.restart()
+    third.start()
+    nodes.wait_until_healthy()
+    assert state() == "normal"
+    assert_served(nodes, values)
 
 
 def test_changed_settings_survive_only_a_restart_that_the_node_makes_by_itself(cluster):
