@@ -127,10 +127,10 @@ cluster: gyre
 # same value on all nodes. This setting can also be written as "w".
 # writes: 2
 
-# With on, Redis databases are strict at any cluster size: commands on one key are linearizable, and a key is
-# unavailable without a majority of its replicas. With off, which is the default, they are strict only with at most N
-# nodes. The cluster stores "on", and after that only "gyre strict-redis" changes it.
-strict-redis: on
+# With on, the Redis databases are strict: commands are linearizable, and a key is unavailable without a majority of
+# its replicas. With off, they stay writable during a network partition, and a lock can have two holders. A new cluster
+# stores the value, and after that only "gyre strict-redis" changes it.
+# strict-redis: on
 
 # --- Storage, repair and resources
 
@@ -166,10 +166,6 @@ strict-redis: on
 
 # Whether Redis clients may run Lua scripts.
 # scripts: on
-
-# Whether to send each write to the other replicas while the local fsync is still running. This helps if an fsync
-# takes a millisecond or more.
-# send-early: off
 
 # Whether the node repairs a damaged store by itself. It keeps what it replaces in DATA/damaged-N.
 # auto-repair: on

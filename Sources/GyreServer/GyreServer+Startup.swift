@@ -29,7 +29,6 @@ extension GyreServer {
             case .interval: .interval
             case .none: .none
             }
-        settings.sendsEarly = options.sendsEarly
         settings.share(cacheBytes: options.cacheBytes)
         settings.hintBytesMax = options.hintBytesMax
         settings.logsTreeChanges = true

@@ -56,8 +56,6 @@ package struct ServerOptions: Sendable {
     package var socketThreads: Int?
     /// The maximum of `socketThreads`. More threads would only wait for the node's event loop.
     package static let socketThreadsMax = 32
-    /// Whether a write is sent to the other owners while the local fsync is still in progress.
-    package var sendsEarly = false
     /// Whether the node salvages or rebuilds a damaged store by itself.
     package var repairsItself = true
     /// Whether the server has its process to itself. It then waits if its store is unusable instead of failing, and may
@@ -122,7 +120,7 @@ package struct ServerOptions: Sendable {
     package var hintBytesMax: UInt64 = 1 << 30
     /// Whether a fallback node accepts writes in place of an unreachable owner.
     package var isSloppy = true
-    /// Whether Redis databases default to `sloppy=off` until the cluster has stored a choice; nil if the option is not set.
+    /// The value of `strict-redis` for a cluster that has not stored one; nil if the option is not set.
     package var isRedisStrict: Bool?
     /// The longest allowed absence of a node from a running cluster, or nil for no limit.
     package var awayMax: TimeSpan? = .seconds(30 * 24 * 3_600)

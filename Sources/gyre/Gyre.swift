@@ -15,7 +15,7 @@ struct Gyre: AsyncParsableCommand {
 
             GETTING STARTED
             Start a single node, then use it from another terminal:
-              gyre serve --name n1 --data n1 --replicas 1 --strict-redis on
+              gyre serve --name n1 --data n1 --replicas 1
               gyre put cart pears
               gyre get cart
               gyre status

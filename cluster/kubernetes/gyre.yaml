@@ -100,8 +100,6 @@ spec:
             - { name: GYRE_LISTEN, value: "0.0.0.0:7400" }
             - { name: GYRE_HTTP, value: "0.0.0.0:7401" }
             - { name: GYRE_RESP, value: "0.0.0.0:7402" }
-            # Keeps the Redis databases strict when the cluster is scaled beyond three pods.
-            - { name: GYRE_STRICT_REDIS, value: "on" }
             # Makes the rules of ACL SETUSER allow no more than in Redis.
             - { name: GYRE_EXACT_ACL, value: "on" }
             - { name: GYRE_ADVERTISE, value: "$(GYRE_NAME).gyre-nodes.$(NAMESPACE).svc:7400" }

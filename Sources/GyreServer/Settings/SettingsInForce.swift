@@ -128,8 +128,8 @@ package struct SettingsInForce: Sendable {
             ("replicas", "\(options.replicas)"), ("reads", "\(options.reads)"), ("writes", "\(options.writes)"),
             ("durability", options.durability.rawValue), ("sloppy", onOff(options.isSloppy)),
             ("scripts", onOff(options.runsScripts)), ("hold", onOff(options.isHeld)),
-            ("auto-repair", onOff(options.repairsItself)), ("send-early", onOff(options.sendsEarly)),
-            ("strict-redis", onOff(options.isRedisStrict ?? false)),
+            ("auto-repair", onOff(options.repairsItself)),
+            ("strict-redis", onOff(options.isRedisStrict ?? true)),
         ]
         all += [
             ("hints", Self.size(Int(clamping: options.hintBytesMax))), ("memory", options.memoryMax.map(Self.size)),

@@ -25,7 +25,7 @@ struct ServeCommand: AsyncParsableCommand {
             The node runs until it receives SIGTERM or SIGINT. For example, to start the first of three nodes:
 
               gyre serve --name n1 --data /var/lib/gyre \\
-                --listen 10.0.0.1:7400 --strict-redis on \\
+                --listen 10.0.0.1:7400 \\
                 --seed 10.0.0.1 --seed 10.0.0.2 --seed 10.0.0.3
 
             Settings can also come from environment variables (GYRE_NAME, GYRE_DATA and so on) or from a YAML file \
@@ -154,21 +154,14 @@ struct ServeCommand: AsyncParsableCommand {
     var sloppy: String?
     @Option(
         help: """
-            Make Redis databases strict at any cluster size: on or off. The cluster stores 'on', and after that only \
-            'gyre strict-redis' changes it. Default: off, which is strict only with at most N nodes.
+            Make the Redis databases strict: on or off. A new cluster stores the value, and after that only \
+            'gyre strict-redis' changes it. Default: on.
             """,
         completion: .list(["on", "off"]))
     var strictRedis: String?
     @Option(
         help: "Allow Redis clients to run Lua scripts: on or off. Default: on.", completion: .list(["on", "off"]))
     var scripts: String?
-    @Option(
-        help: """
-            Send each write to the other replicas while the local fsync is still running: on or off. This helps with \
-            slow disks. Default: off.
-            """,
-        completion: .list(["on", "off"]))
-    var sendEarly: String?
     @Option(help: "HOST:PORT for the HTTP API, metrics and status page. Disabled by default.")
     var http: String?
     @Option(
@@ -423,7 +416,6 @@ struct ServeCommand: AsyncParsableCommand {
         options.isRedisStrict = try settings.isOn(self.strictRedis, "strict-redis")
         options.runsScripts = try settings.isOn(self.scripts, "scripts") ?? true
         options.repairsItself = try settings.isOn(self.autoRepair, "auto-repair") ?? true
-        options.sendsEarly = try settings.isOn(self.sendEarly, "send-early") ?? false
         options.changeLogBytes = try settings.bytes(self.changeLog, "change-log") ?? options.changeLogBytes
     }
 

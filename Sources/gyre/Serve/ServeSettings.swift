@@ -13,7 +13,7 @@ final class ServeSettings {
             "reads",
             "writes", "durability", "http", "resp", "log-level", "anti-entropy", "scrub", "hints", "sloppy", "slow",
             "trace-file", "trace-file-max", "away-max", "replace-after", "http-allowed-host", "expiry-delay", "auth",
-            "memory", "cache", "io-threads", "scripts", "hold", "pace", "resp-advertise", "send-early", "region",
+            "memory", "cache", "io-threads", "scripts", "hold", "pace", "resp-advertise", "region",
             "advertise-region", "region-links", "change-log", "strict-redis", "resp-cluster", "hold-format",
             "auto-repair", "exact-acl",
         ] + TLSServeFlags.names + AuditFlags.names)
