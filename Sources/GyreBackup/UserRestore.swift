@@ -134,7 +134,8 @@ struct UserRestore {
         guard !self.isDry else { return true }
         let rights = user.rights
         var changes = rights.secrets.map(UserChange.addSecret) + rights.grants.map(UserChange.grant)
-        if !rights.rules.isEmpty { changes.append(.setRules(rights.rules, was: UserRules())) }
+        let rules = rights.explicitRules
+        if !rules.isEmpty { changes.append(.setRules(rules, was: UserRules())) }
         changes.append(rights.isEnabled ? .enable : .disable)
         do {
             _ = try await self.requests.withRetries {
@@ -161,6 +162,6 @@ extension UserRecord {
     fileprivate func isShown(as report: UserReport) -> Bool {
         let rights = self.rights
         return !rights.isRemoved && rights.isEnabled == report.isEnabled && rights.grants == report.grants
-            && rights.rules == report.rules
+            && [rights.rules, rights.explicitRules].contains(report.rules)
     }
 }

@@ -79,6 +79,8 @@ package struct StatusReport: Hashable, Sendable {
     /// The counter that is nonzero if other machines can reach an unprotected node: 1 for no encryption, 2 for no
     /// authentication, 3 for neither.
     package static let openToOthers = "open_to_others"
+    /// The counter that is present if the Redis user `default` exists while authentication is off.
+    package static let defaultUserIgnored = "default_user_ignored"
     /// The counter that holds the expiry time of the node's certificate, in milliseconds since 1970.
     package static let certificateEnd = "certificate_expires_ms"
     /// The counter that holds when the certificate or one of its CAs was due for renewal, in milliseconds since 1970.

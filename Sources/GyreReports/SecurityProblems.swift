@@ -33,6 +33,15 @@ extension StatusSummary {
         }
     }
 
+    /// Reports a user `default` that does not restrict anonymous clients, as it would in Redis.
+    static func ignoredDefaultUser(_ rows: [Row]) -> [String] {
+        guard rows.contains(where: { $0.counter(StatusReport.defaultUserIgnored) > 0 }) else { return [] }
+        return [
+            "the user 'default' protects nothing, because authentication is off: run 'gyre auth on', or "
+                + "'gyre user remove default'"
+        ]
+    }
+
     private static func ending(_ end: UInt64, _ now: UInt64) -> String {
         guard end > now else { return "has expired" }
         for (unit, size) in [("day", UInt64(86_400_000)), ("hour", 3_600_000), ("minute", 60_000)] {

@@ -135,7 +135,46 @@ package struct UserChangeError: Error, Hashable, Sendable {
     package init(reason: String) { self.reason = reason }
 }
 
+extension BucketScope {
+    /// The scopes that together cover all Redis databases. The rules of users apply within them.
+    package static let redisDatabases = ["redis", "redis:*"].compactMap { BucketScope(text: $0) }
+}
+
 extension UserRights {
+    /// The permissions that the user has on the keys of at least one Redis database.
+    package var onDatabases: Permissions {
+        BucketName.redisDatabases.reduce(into: Permissions()) { $0.formUnion(self.permissions(on: $1.bytes)) }
+            .subtracting(.admin)
+    }
+
+    /// The rules, including those that the grants stand for.
+    package var explicitRules: UserRules {
+        var rules = self.rules
+        rules.commands = self.impliedCommands + rules.commands
+        return rules
+    }
+
+    /// Earlier releases stored `-@all +@read` and `-@all +@write` only as a pair of grants. This recovers those rules.
+    private var impliedCommands: [String] {
+        let pair = self.grants.filter { BucketScope.redisDatabases.contains($0.scope) }
+        guard !self.rules.startsFromAllOrNothing, pair.count == BucketScope.redisDatabases.count else { return [] }
+        let permissions = self.onDatabases
+        guard pair.allSatisfy({ $0.permissions.subtracting(.admin) == permissions }) else { return [] }
+        return permissions == [.read, .list] ? ["-@all", "+@read"] : permissions == .write ? ["-@all", "+@write"] : []
+    }
+
+    /// Applies changes in order. Returns true if one of them is a revocation.
+    package mutating func apply(all changes: [UserChange]) throws(UserChangeError) -> Bool {
+        let hadImpliedCommands = !self.impliedCommands.isEmpty
+        var takesAway = false
+        for change in changes { if try self.apply(change) { takesAway = true } }
+        // Grants that only happen to form such a pair must not deny commands such as `PING` and `SELECT`.
+        if !hadImpliedCommands, !self.impliedCommands.isEmpty, self.rules.commands.count < UserRules.commandsMax {
+            self.rules.commands.insert("+@all", at: 0)
+        }
+        return takesAway
+    }
+
     /// Applies a change. Returns true if it is a revocation, which must win over concurrent grants.
     ///
     /// A change counts as a revocation even if it removes nothing locally, because another node may have accepted a

@@ -38,6 +38,9 @@ package struct UserRules: Hashable, Sendable {
     /// Whether the rules restrict nothing.
     package var isEmpty: Bool { self.keys == nil && self.channels == nil && self.commands.isEmpty }
 
+    /// Whether the first command rule is `+@all` or `-@all`.
+    package var startsFromAllOrNothing: Bool { self.commands.first == "-@all" || self.commands.first == "+@all" }
+
     /// Whether all rules are well-formed and within the limits.
     package var isSound: Bool {
         let (keys, channels) = (self.keys ?? [], self.channels ?? [])

@@ -80,11 +80,23 @@ extension Node {
         do { change = try self.planned(request) } catch {
             return self.answer(target, .failed(.badRequest(error.reason)))
         }
+        if case .change(_, _, mustBeNew: true) = request, let failure = self.missingMajorityOfOwners {
+            return self.answer(target, .failed(failure))
+        }
         // The requested state is already durable, so it can be reported at once.
         guard let change else { return self.answerChanged(request, target) }
         guard let record = self.record(of: change) else { return self.refuseAccess(target) }
         let batch = self.access.spread.stage(record)
         self.keepAccess(.change(target, batch))
+    }
+
+    /// The failure for a new user while this node reaches at most half of the owners. The others may have added and
+    /// removed the same name in the meantime, and this node's user would outlast that removal once it is forgotten.
+    private var missingMajorityOfOwners: Failure? {
+        let owners = self.baseOwners
+        let needed = owners.count / 2 + 1
+        let reached = owners.count { self.peers.reachable.contains($0.node) }
+        return reached < needed ? .unavailable(needed: UInt8(clamping: needed), got: UInt8(clamping: reached)) : nil
     }
 
     private mutating func refuseAccess(_ target: ReplyTarget) {
@@ -171,8 +183,7 @@ extension Node {
         if staged[name] == nil, let reason = self.objectionToNewName(in: staged.contents, of: "users") {
             throw UserChangeError(reason: reason)
         }
-        var takesAway = false
-        for change in changes { if try rights.apply(change) { takesAway = true } }
+        let takesAway = try rights.apply(all: changes)
         if !takesAway, staged.document.readableBytes > AccessTable.documentBytesMax {
             throw UserChangeError(
                 reason:

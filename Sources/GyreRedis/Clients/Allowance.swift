@@ -16,6 +16,11 @@ package final class Allowance: Rights {
     /// The permissions that the key patterns allow on every key, regardless of its name.
     private let onAllKeys: Permissions
     private let hasDatabase: Bool
+    /// The permissions that the user has on at least one database.
+    private let onDatabases: Permissions
+    private let maySubscribe: Bool
+    /// Whether any rule restricts the grants.
+    package let hasRules: Bool
 
     /// Compiles the rules.
     package init(_ holder: Requester, _ rights: UserRights = .removed) {
@@ -26,8 +31,13 @@ package final class Allowance: Rights {
         self.keys = keys
         self.onAllKeys = keys?.reduce([]) { $1.pattern.matchesAll ? $0.union($1.permissions) : $0 } ?? [.read, .write]
         self.channels = rights.rules.channels?.compactMap { try? GlobPattern($0) }
-        self.commands = CommandRules(rights.rules.commands)
+        // The owner has no grants, and the requests of a disabled user are refused before its rules are consulted.
+        let commands = rights.isEnabled ? rights.commandRules : rights.rules.commands
+        self.commands = CommandRules(commands)
+        self.hasRules = !rights.rules.isEmpty || !commands.isEmpty
         self.hasDatabase = !rights.databases.isEmpty
+        self.onDatabases = rights.onDatabases
+        self.maySubscribe = self.onDatabases.contains(.read) || self.hasDatabase && self.commands.singlesOutSubscribing
     }
 
     package var isAdmin: Bool { self.lack(of: .everywhere(.admin)) == nil }
@@ -129,7 +139,7 @@ package final class Allowance: Rights {
     /// through another protocol.
     package func objection(to need: AccessNeed, key: ByteBuffer? = nil, isDelete: Bool = false) -> String? {
         if let reason = self.lack(of: need) { return reason }
-        guard !self.rights.rules.isEmpty else { return nil }
+        guard self.hasRules else { return nil }
         if case .everywhere(let permissions) = need, permissions.contains(.read) {
             return self.objectionOfRules(to: [.read, .list], on: nil, in: Database.buckets[0], isDelete: false)
         }
@@ -209,7 +219,7 @@ package final class Allowance: Rights {
             return self.objection(to: .everywhere(.read)) ?? (hearsAll ? nil : self.lacks("access all channels"))
         }
         guard command.isOfChannels || command.flags(for: arguments).contains(.needsGrant) else { return nil }
-        if let name = self.holder.user, !self.hasDatabase { return "\(name) needs a grant on a Redis database" }
+        if let name = self.holder.user, let reason = self.lack(toRun: command, arguments, of: name) { return reason }
         let isAllowed: Bool
         switch command.name {
         case "publish" where arguments.count > 1, "spublish" where arguments.count > 1:
@@ -227,6 +237,17 @@ package final class Allowance: Rights {
         return isAllowed ? nil : self.lacks("access one of the channels used as arguments")
     }
 
+    /// Returns why the grants do not allow a command without keys, or nil if they do.
+    private func lack(toRun command: Command, _ arguments: Arguments, of name: UserName) -> String? {
+        guard self.hasDatabase else { return "\(name) needs a grant on a Redis database" }
+        // Of the subcommands of `CONFIG`, only `SET` needs a grant.
+        let key = command.name == "config" ? "config|set" : command.name
+        guard let missing = self.rights.missingPermission(toRun: key, having: self.onDatabases),
+            !self.commands.singlesOut(command, arguments)
+        else { return nil }
+        return "\(name) needs \(missing.text) permission on a Redis database, or the ACL rule +\(key)"
+    }
+
     private func allows(channel: ByteBuffer) -> Bool { self.channels?.contains { $0.matches(channel) } ?? true }
 
     package func hears(_ message: ByteBuffer, on channel: ByteBuffer) -> Bool {
@@ -236,7 +257,7 @@ package final class Allowance: Rights {
     /// Whether the user may receive `message`. If that is nil, whether the user may receive any message on the channel.
     private func hears(_ message: ByteBuffer?, on channel: ByteBuffer) -> Bool {
         if self.holder == .owner { return true }
-        guard self.rights.isEnabled, self.hasDatabase, self.allows(channel: channel) else { return false }
+        guard self.rights.isEnabled, self.maySubscribe, self.allows(channel: channel) else { return false }
         guard Notifications.isNotificationChannel(channel) else { return true }
         guard let (bucket, key) = Notifications.subject(of: channel),
             !self.rights.permissions(on: bucket).isDisjoint(with: [.read, .list])
@@ -246,10 +267,14 @@ package final class Allowance: Rights {
 }
 
 extension Command {
+    static let subscribing = ["subscribe", "psubscribe", "ssubscribe"]
+    /// The commands without keys that need `read` on a database, unless a rule names them.
+    static let keylessReads = Command.subscribing + ["pubsub"]
+    /// The commands without keys that need `write` on a database, unless a rule names them.
+    static let keylessWrites = ["publish", "spublish", "config|set"]
+
     /// Whether the command publishes to, subscribes to or inspects channels.
-    var isOfChannels: Bool {
-        ["publish", "spublish", "subscribe", "psubscribe", "ssubscribe", "pubsub"].contains(self.name)
-    }
+    var isOfChannels: Bool { Self.keylessReads.contains(self.name) || Self.keylessWrites.contains(self.name) }
 }
 
 extension AccessNeed {
@@ -260,4 +285,17 @@ extension AccessNeed {
 extension UserRights {
     /// The databases on which the user has any grant.
     var databases: [ByteBuffer] { Database.buckets.filter { !self.permissions(on: $0).isEmpty } }
+
+    /// The command rules that are enforced. As in Redis, a user who was never given anything may run no command.
+    var commandRules: [String] {
+        let isBlank = self.grants.isEmpty && !self.rules.startsFromAllOrNothing
+        return (isBlank ? ["-@all"] : []) + self.explicitRules.commands
+    }
+
+    /// The permission that a command without keys needs beyond `permissions`, if any.
+    func missingPermission(toRun name: String, having permissions: Permissions) -> Permissions? {
+        if Command.keylessReads.contains(name), !permissions.contains(.read) { return .read }
+        guard Command.keylessWrites.contains(name), !permissions.contains(.write) else { return nil }
+        return name == "config|set" && self.allowsEverywhere(.admin) ? nil : .write
+    }
 }

@@ -6,6 +6,8 @@ struct CommandRules: Sendable {
     /// Whether each command, or subcommand such as `client|kill`, is allowed. Empty if there are no rules. Never
     /// iterated.
     private var verdicts: [String: Bool] = [:]
+    /// The commands and subcommands that a rule other than `+@all` allows.
+    private var singledOut: Set<String> = []
 
     /// Applies the rules in order, so the last matching rule wins.
     init(_ rules: [String]) {
@@ -14,6 +16,7 @@ struct CommandRules: Sendable {
         for name in CommandTable.all.map(\.name) + CommandTable.subcommands + named {
             let last = rules.last { Self.names($0.dropFirst(), name) }
             self.verdicts[name] = last?.first != "-"
+            if last?.first == "+", last != "+@all" { self.singledOut.insert(name) }
         }
     }
 
@@ -25,6 +28,18 @@ struct CommandRules: Sendable {
 
     /// Whether a command without subcommands may be run.
     func allows(_ name: String) -> Bool { self.verdicts[name] ?? true }
+
+    /// Whether a rule other than `+@all` allows this call.
+    func singlesOut(_ command: Command, _ arguments: Arguments) -> Bool {
+        guard arguments.count > 1 else { return self.singledOut.contains(command.name) }
+        let name = "\(command.name)|\(arguments.shown(1, UserRules.bytesMax).lowercased())"
+        return self.singledOut.contains(self.verdicts[name] == nil ? command.name : name)
+    }
+
+    /// Whether a rule other than `+@all` allows some call of a command that subscribes to channels.
+    var singlesOutSubscribing: Bool {
+        self.singledOut.contains { name in Command.subscribing.contains { Self.names($0[...], name) } }
+    }
 
     /// Returns the name of the command or subcommand if it is refused, and otherwise nil.
     func refused(_ command: Command, _ arguments: Arguments) -> String? {

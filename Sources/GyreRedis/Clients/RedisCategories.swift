@@ -1,6 +1,6 @@
 /// The commands that Redis and Gyre put in different ACL categories.
 ///
-/// Gyre's categories cannot be changed, because that would change the rights of stored users. Exact rules name these
+/// Gyre's categories cannot be changed, because that would change the rights of stored users. Stored rules name these
 /// commands instead. `HELP` subcommands are left out, because they return only fixed text.
 enum RedisCategories {
     /// For each category, the commands that it includes only in Redis.

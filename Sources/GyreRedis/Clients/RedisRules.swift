@@ -6,8 +6,7 @@ package import NIOCore
 /// because ignoring it would be a security hole.
 ///
 /// Anything that the modifiers do not mention stays unchanged, including the user's databases. A user without any
-/// database gets all of them. Rights that grants can express are stored only as grants. Grants also
-/// allow commands without keys, so *exact* rules name every allowed command as well.
+/// database gets all of them. The result allows no more than in Redis.
 package struct RedisRules {
     /// Commands of Redis and Valkey that Gyre lacks. Any other unknown name is treated as a typing error.
     private static let absent = """
@@ -16,6 +15,8 @@ package struct RedisRules {
         """.split(separator: " ")
     private static let wordsMax = 1_024
     private static let data: Permissions = [.read, .write, .list]
+    /// The commands that need `list`.
+    private static let listings = CommandTable.all.filter { $0.flags.contains(.walks) }.map(\.name)
     private static let star = ByteBuffer(string: "*")
     private static let unknownCommand = RuleError("Unknown command or category name in ACL")
 
@@ -25,34 +26,27 @@ package struct RedisRules {
     private var allowsAllDatabases = false
     private var isEnabled: Bool?
     private let before: UserRights
-    /// Whether the rules must allow no more than in Redis.
-    private let isExact: Bool
     private var rules: UserRules
     /// The permissions that the user has on at least one database, after the modifiers so far.
     private var permissions: Permissions
     private var granted: Permissions = []
     private var revoked: Permissions = []
     private var namesKeys = false
-    /// The command modifiers since `-@all` that are stored only as grants. Nil unless a modifier has removed all
-    /// commands or the user had no grants.
-    private var fromNothing: [String]?
 
     /// Parses the modifiers in order. `rights` is nil for a new user. `removedElsewhere` are secrets that another
     /// node has just removed, possibly for the same command.
     package init(
-        _ words: [ByteBuffer], for rights: UserRights?, isExact: Bool = false, removedElsewhere: [StoredSecret] = []
+        _ words: [ByteBuffer], for rights: UserRights?, removedElsewhere: [StoredSecret] = []
     ) throws(ReplyError) {
-        self.isExact = isExact
         self.before = rights ?? UserRights(isEnabled: false)
         self.passwords = PasswordRules(for: self.before.secrets, removedElsewhere: removedElsewhere)
         (self.rules, self.permissions) = (self.before.rules, self.before.onDatabases)
-        self.fromNothing = self.before.grants.isEmpty ? ["-@all"] : nil
         guard words.count <= Self.wordsMax else {
             throw ReplyError("ERR ACL SETUSER accepts at most \(Self.wordsMax) modifiers")
         }
         // As in Redis, a new user is disabled until a modifier enables it.
         if rights == nil { self.isEnabled = false }
-        if isExact, rights == nil || words.contains(where: Self.allowsCommands) { self.denyEverythingIfBlank() }
+        if rights == nil || words.contains(where: Self.allowsCommands) { self.denyEverythingIfBlank() }
         for (index, word) in words.enumerated() {
             do throws(RuleError) {
                 try self.read(word)
@@ -77,7 +71,7 @@ package struct RedisRules {
 
     /// Gives a user that has never had access to Redis the rules of a new user in Redis.
     private mutating func denyEverythingIfBlank() {
-        guard self.before.databases.isEmpty, self.rules.commands.isEmpty else { return }
+        guard self.before.databases.isEmpty, !self.rules.startsFromAllOrNothing else { return }
         self.rules.commands = ["-@all"]
         self.rules.channels = self.rules.channels ?? []
     }
@@ -100,7 +94,7 @@ package struct RedisRules {
         case "off": self.isEnabled = false
         case "reset":
             for word in ["off", "resetpass", "resetkeys", "-@all"] { try self.read(ByteBuffer(string: word)) }
-            self.rules.channels = self.isExact ? [] : nil
+            self.rules.channels = []
         case "resetpass": self.passwords.removeAll()
         case "alldbs": self.allowsAllDatabases = true
         case "allkeys": try self.add(.init(Self.star))
@@ -164,14 +158,10 @@ package struct RedisRules {
     private mutating func read(command rule: String) throws(RuleError) {
         let (allows, name) = (rule.first == "+", rule.dropFirst())
         let plain: [Substring: Permissions] = ["@all": Self.data, "@read": [.read, .list], "@write": .write]
-        if let permissions = plain[name] {
-            if self.isExact { return self.readExactly(rule, for: permissions) }
-            if allows { self.grant(permissions) } else { self.revoke(permissions) }
-            if name == "@all" { (self.rules.commands, self.fromNothing) = ([], allows ? nil : []) }
-            guard self.rules.commands.isEmpty else { return self.append(rule) }
-            self.fromNothing?.append(rule)
-            return
+        if self.rules.commands == self.before.rules.commands, self.permissions == self.before.onDatabases {
+            self.rules.commands = self.before.explicitRules.commands
         }
+        if let permissions = plain[name] { return self.read(rule, for: permissions) }
         let parent = name.prefix { $0 != "|" }
         let commands = CommandTable.all.filter { CommandRules.names(parent, $0.name) }
         let isKnown =
@@ -182,12 +172,13 @@ package struct RedisRules {
         // As in Redis, a first argument such as in `+select|0` can only be allowed.
         guard isKnown, name.last != "|", name.count(where: { $0 == "|" }) <= 1 else { throw Self.unknownCommand }
         if allows { self.makeRoom(for: commands) }
-        // A rule that allows a command is needed only if some command is denied.
-        if !allows || !self.rules.commands.isEmpty { self.appendWithCorrections(rule) }
+        // A rule that allows a command is needed only if some command is denied, or if it can replace a permission.
+        let replacesPermission = commands.contains { $0.isOfChannels || $0.name == "config" }
+        if !allows || !self.rules.commands.isEmpty || replacesPermission { self.appendWithCorrections(rule) }
     }
 
     /// Reads a rule for `@all`, `@read` or `@write`, and stores it as a rule in addition to the grants.
-    private mutating func readExactly(_ rule: String, for permissions: Permissions) {
+    private mutating func read(_ rule: String, for permissions: Permissions) {
         let allows = rule.first == "+"
         let hadAllPermissions = self.permissions == Self.data
         if allows { self.grant(permissions) } else { self.revoke(permissions) }
@@ -195,14 +186,14 @@ package struct RedisRules {
             self.rules.commands = allows ? [] : [rule]
             return
         }
-        // Without this rule, the remaining grants would be shown as `-@all` followed by a category.
+        // Without this rule, the remaining grants could be taken for `-@all` followed by a category.
         if !allows, hadAllPermissions, !self.rules.startsFromAllOrNothing { self.rules.commands.insert("+@all", at: 0) }
         if !allows || !self.rules.commands.isEmpty { self.appendWithCorrections(rule) }
     }
 
-    /// Appends a rule. If it must be exact, also denies the commands that Redis would deny after this rule.
+    /// Appends a rule, and denies the commands that Redis would deny after this rule.
     private mutating func appendWithCorrections(_ rule: String) {
-        let corrections = self.isExact ? RedisCategories.corrections(to: rule, after: self.rules.commands) : []
+        let corrections = RedisCategories.corrections(to: rule, after: self.rules.commands)
         for rule in [rule] + corrections { self.append(rule) }
     }
 
@@ -213,13 +204,9 @@ package struct RedisRules {
         let needsAny = commands.contains { $0.isOfChannels || ["script", "function", "config"].contains($0.name) }
         if needed.isEmpty, self.permissions.isEmpty, needsAny { needed = .read }
         needed.subtract(self.permissions)
-        // If the user started with no rights, only the commands that are named are allowed.
-        if let words = self.fromNothing, !self.isExact, self.rules.commands.first != "-@all" {
-            self.rules.commands = words + self.rules.commands
-        }
         guard !needed.isEmpty else { return }
         var brought = (needed.contains(.read) ? ["@read"] : []) + (needed.contains(.write) ? ["@write"] : [])
-        if needed.contains(.list) { brought += CommandTable.all.filter { $0.flags.contains(.walks) }.map(\.name) }
+        if needed.contains(.list) { brought += Self.listings }
         for name in brought {
             let now = CommandRules(self.rules.commands)
             guard CommandTable.all.contains(where: { now.allows($0.name) && CommandRules.names(name[...], $0.name) })
@@ -266,33 +253,6 @@ package struct RedisRules {
         return changes
     }
 
-    /// Whether the result allows a channel or a command that the result of `other` denies.
-    package func allowsMore(than other: RedisRules) -> Bool {
-        guard !self.permissions.isEmpty else { return false }
-        if self.rules.channels == nil, other.rules.channels != nil { return true }
-        let mine = CommandRules(self.rules.commands)
-        let theirs = CommandRules(other.rules.commands)
-        return (CommandTable.all.map(\.name) + CommandTable.subcommands).contains { name in
-            let categories = CommandTable.categories(of: name)
-            let isGranted =
-                (self.permissions.contains(.read) || !categories.contains("read"))
-                && (self.permissions.contains(.write) || !categories.contains("write"))
-            return isGranted && mine.allows(name) && !theirs.allows(name)
-        }
-    }
-
-    /// Whether `ACL LIST` shows `-@all` for a user that may still run commands without keys.
-    ///
-    /// A user without rules counts only if its permissions are those that `+@read` or `+@write` gives. Other users were
-    /// made by `gyre user`, where a grant is documented to allow those commands.
-    package static func exceedsRules(_ user: UserReport) -> Bool {
-        guard let rights = UserRights(isEnabled: true, secrets: [], grants: user.grants) else { return false }
-        let permissions = rights.onDatabases
-        guard !permissions.isEmpty, permissions != Self.data, !user.rules.startsFromAllOrNothing else { return false }
-        guard user.rules.isEmpty else { return true }
-        return user.grants.first?.scope != .all && (permissions == [.read, .list] || permissions == .write)
-    }
-
     /// Throws if the user's permissions differ between its databases, because `alldbs` would then be ambiguous.
     private func checkEqualPermissions(on databases: [ByteBuffer]) throws(ReplyError) {
         let areEqual = databases.allSatisfy { bucket in
@@ -307,26 +267,30 @@ package struct RedisRules {
     /// Returns the user's rules as `ACL LIST` and `ACL GETUSER` show them.
     package static func shown(_ rights: UserRights) -> (keys: String, channels: String, commands: String) {
         let (permissions, rules) = (rights.onDatabases, rights.rules)
-        var commands = permissions == Self.data ? ["+@all"] : ["-@all"]
-        if permissions != Self.data, permissions.contains(.read) { commands.append("+@read") }
-        if permissions != Self.data, permissions.contains(.write) { commands.append("+@write") }
-        commands = rules.startsFromAllOrNothing ? rules.commands : commands + rules.commands
+        var commands = rights.commandRules
+        if commands.first != "-@all" {
+            let stored = commands.drop { $0 == "+@all" }
+            let implied = Self.limits(ofGrants: rights).filter { rule in
+                !stored.contains { $0.dropFirst() == rule.dropFirst() }
+            }
+            commands = ["+@all"] + implied + stored
+        }
         return (
             permissions.isEmpty && rules.keys == nil ? "" : rules.keyWords.joined(separator: " "),
             rights.databases.isEmpty && rules.channels == nil ? "" : rules.channelWords.joined(separator: " "),
             commands.joined(separator: " ")
         )
     }
-}
 
-extension UserRules {
-    /// Whether the command rules are complete by themselves, so that they need not be shown together with the grants.
-    fileprivate var startsFromAllOrNothing: Bool { self.commands.first == "-@all" || self.commands.first == "+@all" }
-}
-
-extension UserRights {
-    /// The permissions that the user has on the keys of at least one database.
-    fileprivate var onDatabases: Permissions {
-        Database.buckets.reduce(into: Permissions()) { $0.formUnion(self.permissions(on: $1)) }.subtracting(.admin)
+    /// The rules that, after `+@all`, deny what the grants do not allow.
+    private static func limits(ofGrants rights: UserRights) -> [String] {
+        let permissions = rights.onDatabases
+        var rules = (permissions.contains(.read) ? [] : ["-@read"]) + (permissions.contains(.write) ? [] : ["-@write"])
+        if permissions.contains(.read) != permissions.contains(.list) {
+            rules += Self.listings.map { (permissions.contains(.list) ? "+" : "-") + $0 }
+        }
+        let keyless = Command.keylessReads + Command.keylessWrites
+        return rules
+            + keyless.filter { rights.missingPermission(toRun: $0, having: permissions) != nil }.map { "-" + $0 }
     }
 }

@@ -321,7 +321,7 @@ package enum Database {
     /// The bucket of each database, indexed by its number.
     package static let buckets = (0..<Self.count).map { ByteBuffer(string: $0 == 0 ? "redis" : "redis:\($0)") }
     /// The scopes that together cover all databases. The rules of users apply within them.
-    static let scopes = ["redis", "redis:*"].compactMap { BucketScope(text: $0) }
+    static let scopes = BucketScope.redisDatabases
 
     /// Returns the object name of a key, or throws if the bucket or the key has an invalid length.
     static func name(_ bucket: ByteBuffer, _ key: ByteBuffer) throws(ReplyError) -> ObjectName {

@@ -150,19 +150,23 @@ extension RedisConnection {
         }
     }
 
-    private func rules(_ words: [ByteBuffer], of name: UserName, isExact: Bool) throws(ReplyError) -> RedisRules {
+    private func rules(_ words: [ByteBuffer], of name: UserName) throws(ReplyError) -> RedisRules {
         try RedisRules(
-            words, for: self.shell.access.rights(of: name), isExact: isExact,
-            removedElsewhere: self.removalElsewhere(of: name).secrets)
+            words, for: self.shell.access.rights(of: name), removedElsewhere: self.removalElsewhere(of: name).secrets)
     }
 
     private func setUser(_ words: [ByteBuffer], _ done: @escaping (Reply) -> Void) throws(ReplyError) {
         try self.needAdministrator("acl setuser")
         let name: UserName
         do throws(UserNameError) { name = try UserName(words[1]) } catch { throw ReplyError("ERR \(error)") }
+        guard name.bytes != Login.standardUser || self.shell.access.mode != .off else {
+            throw ReplyError(
+                "ERR the user 'default' would protect nothing, because clients need not log in while authentication "
+                    + "is off; first add an administrator and run 'gyre auth on', or run 'gyre auth audit'")
+        }
         let words = Array(words.dropFirst(2))
         let (loop, board) = (self.shell.loop, self.shell.accessSnapshot)
-        let passwords = try self.rules(words, of: name, isExact: board.hasExactRules).passwords
+        let passwords = try self.rules(words, of: name).passwords
         let salt = self.shell.node.clusterID.map { StoredSecret.salt(for: name, inCluster: $0.rawValue) }
         let bound = NIOLoopBound((connection: self, done: done), eventLoop: loop)
         Task {
@@ -189,16 +193,20 @@ extension RedisConnection {
     ) {
         let known = self.shell.access.rights(of: name)
         let changes: [UserChange]
-        let warnings: [Logger.Message]
+        let replacesOldest: Bool
         do throws(ReplyError) {
             try self.needAdministrator("acl setuser")
-            let rules = try self.rules(words, of: name, isExact: self.shell.accessSnapshot.hasExactRules)
+            let rules = try self.rules(words, of: name)
             changes = try rules.changes(hashed.stored, matches: hashed.matches)
-            warnings = try self.warnings(about: rules, words, of: name, hashed)
+            replacesOldest = try rules.passwords.changes(hashed.stored, hashed.matches).replacesOldest
         } catch { return done(.error(error.text)) }
         func succeed() {
             self.noteCommand(on: name)
-            for warning in warnings { self.shell.notice(warning, ["user": "\(name)"], level: .warning) }
+            if replacesOldest {
+                self.shell.notice(
+                    "ACL SETUSER replaced the oldest password, because a user can have at most two",
+                    ["user": "\(name)"], level: .warning)
+            }
             done(.ok)
         }
         guard !changes.isEmpty else { return succeed() }
@@ -208,24 +216,6 @@ extension RedisConnection {
             guard attempt < Self.attemptsMax, self.shell.access.rights(of: name) != known else { return done(failure) }
             self.set(name, words, hashed, attempt: attempt + 1, done)
         }
-    }
-
-    /// The ways in which a command has a different effect than in Redis. The reply has no room for them.
-    private func warnings(
-        about rules: RedisRules, _ words: [ByteBuffer], of name: UserName, _ hashed: HashedPasswords
-    ) throws(ReplyError) -> [Logger.Message] {
-        var warnings: [Logger.Message] = []
-        if try rules.passwords.changes(hashed.stored, hashed.matches).replacesOldest {
-            warnings.append("ACL SETUSER replaced the oldest password, because a user can have at most two")
-        }
-        // Exact rules can exceed a limit that these rules meet, which must not make the command fail.
-        if !self.shell.accessSnapshot.hasExactRules, let exact = try? self.rules(words, of: name, isExact: true),
-            rules.allowsMore(than: exact)
-        {
-            warnings.append(
-                "ACL SETUSER allowed more commands or channels than Redis would; set exact-acl to on to prevent this")
-        }
-        return warnings
     }
 
     private func deleteUsers(_ words: ArraySlice<ByteBuffer>, _ done: @escaping (Reply) -> Void)

@@ -72,7 +72,7 @@ extension RedisConnection {
         case .wrong:
             // While authentication is not required, the Redis `default` user needs no password unless it has been
             // created.
-            guard self.shell.access.mode != .on, login.user == Login.standardUser, !self.hasStandardUser else {
+            guard self.shell.access.mode != .on, login.user == Login.standardUser, !self.shell.hasStandardUser else {
                 return .error("WRONGPASS invalid username-password pair or user is disabled.")
             }
             self.become(self.certified)
@@ -80,13 +80,14 @@ extension RedisConnection {
         guard let version = login.version else { return .ok }
         return self.client.state.welcome(version, login.name)
     }
-
-    private var hasStandardUser: Bool {
-        (try? UserName(Login.standardUser)).map { self.shell.access.rights(of: $0) != nil } ?? false
-    }
 }
 
 extension NodeShell {
+    /// Whether the Redis user `default` has been created.
+    var hasStandardUser: Bool {
+        (try? UserName(Login.standardUser)).map { self.access.rights(of: $0) != nil } ?? false
+    }
+
     /// The error reply if the command is denied, or nil if it is allowed. Both outcomes are logged if required.
     fileprivate func refusal(
         of command: Command, _ arguments: Arguments, in database: ByteBuffer, from access: ConnectionAccess,

@@ -23,10 +23,6 @@ package final class AccessSnapshot: Sendable {
     private let checker = PasswordChecker()
     /// Lets this node answer an `ACL` command that another node has already run.
     let recentRemovals = Mutex(RecentRemovals())
-    /// Whether `ACL SETUSER` stores rules that allow no more than in Redis.
-    let hasExactRules: Bool
-
-    init(hasExactRules: Bool = false) { self.hasExactRules = hasExactRules }
 
     /// The cluster's authentication mode.
     package var mode: AccessMode { self.table.withLock { $0.mode } }

@@ -34,7 +34,7 @@ struct ConnectionAccess: Sendable {
     mutating func allows(_ need: AccessNeed) -> Bool {
         guard case .bucket(let permissions, let bucket) = need else { return false }
         if let latest = self.latest, latest.bucket == bucket { return latest.permissions.isSuperset(of: permissions) }
-        guard self.allowance.rights.isEnabled, self.allowance.rights.rules.isEmpty else { return false }
+        guard self.allowance.rights.isEnabled, !self.allowance.hasRules else { return false }
         let allowed = self.allowance.plainPermissions(on: bucket)
         // The name is copied, because it is a slice that would retain the whole receive buffer.
         self.latest = (ByteBuffer(bytes: bucket.readableBytesView), allowed)

@@ -1,7 +1,6 @@
 import ArgumentParser
 import GyreClient
 import GyreMessages
-import GyreRedis
 import GyreReports
 import GyreSecurity
 
@@ -43,8 +42,14 @@ struct UserCommand: AsyncParsableCommand {
                 let secret = self.noSecret ? nil : try self.password.secret()
                 if let secret { changes.append(.addSecret(try StoredSecret(secret))) }
                 if changes.isEmpty { changes = [.enable] }
-                let report = try await client.change(self.name, changes, mustBeNew: true)
-                try report.write(json: self.cluster.json, secret: self.password.isGiven ? nil : secret)
+                do {
+                    let report = try await client.change(self.name, changes, mustBeNew: true)
+                    try report.write(json: self.cluster.json, secret: self.password.isGiven ? nil : secret)
+                } catch let error as GyreError where error.code == .unavailable {
+                    throw GyreError(
+                        .unavailable, "cannot add a user unless more than half of the nodes are reachable",
+                        try: "start the nodes that 'gyre status' reports as down")
+                }
             }
         }
     }
@@ -69,7 +74,6 @@ struct UserCommand: AsyncParsableCommand {
                     ])
                 }
                 for line in table.lines { StandardStreams.writeLine(line) }
-                warnAboutExcessRights(of: users)
             }
         }
     }
@@ -86,7 +90,6 @@ struct UserCommand: AsyncParsableCommand {
                         .notFound, "user \(self.name) does not exist; run 'gyre user list' to list the users")
                 }
                 try user.write(json: self.cluster.json)
-                if !self.cluster.json { warnAboutExcessRights(of: [user]) }
             }
         }
     }
@@ -203,14 +206,6 @@ private func changeUser(
     try await cluster.withClient { client in try await client.change(name, try changes()).write(json: cluster.json) }
 }
 
-private func warnAboutExcessRights(of users: [UserReport]) {
-    let names = users.filter(RedisRules.exceedsRules).map(\.name.description)
-    guard !names.isEmpty else { return }
-    StandardStreams.writeError(
-        "warning: ACL LIST shows -@all for \(names.joined(separator: ", ")), but commands without keys, such as "
-            + "PUBLISH, are allowed; to deny them, repeat the rules with ACL SETUSER on a node that has exact-acl on")
-}
-
 private func parsedUser(_ text: String) throws -> UserName {
     do throws(UserNameError) { return try UserName(text) } catch { throw CommandFailure(.usage, "\(error)") }
 }
@@ -247,7 +242,6 @@ extension UserReport {
             ("name", .text("\(self.name)")), ("enabled", .bool(self.isEnabled)),
             ("secrets", .unsigned(UInt64(self.secretCount))), ("grants", .list(self.grants.map { .text("\($0)") })),
             ("rules", .list(self.rules.words.map { .text($0) })),
-            ("exceeds_rules", .bool(RedisRules.exceedsRules(self))),
         ]
     }
 
