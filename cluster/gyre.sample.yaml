@@ -55,6 +55,9 @@ listen: 127.0.0.1:7400
 
 # --- Security (see docs/operating/security.md)
 
+# A node that listens on an address other than loopback starts only if "auth" is set, and if it has a certificate or
+# "tls" is off.
+
 # Certificate of this node, created with "gyre certs node n1". With a certificate, all connections use TLS.
 tls-cert: /etc/gyre/certs/n1.pem
 
@@ -71,10 +74,6 @@ tls-ca: /etc/gyre/certs/ca.pem
 # cluster-wide mode set by "gyre auth" applies. Add the first user on the server, where root needs no credentials:
 #   sudo gyre user add ops --grant 'read,write,list,admin:*'
 auth: on
-
-# Whether the rules of ACL SETUSER allow no more than in Redis. With off, a new user may use all channels, and
-# "-@all +@read" also allows commands without keys, such as PUBLISH. Stored users keep their rights.
-exact-acl: on
 
 # Audit log file. It records logins, denied requests, and commands that change members, buckets or users.
 # audit: /var/lib/gyre/audit.log

@@ -41,8 +41,6 @@ package struct ServerOptions: Sendable {
     package var tls: TLSSettings?
     /// The minimum authentication mode of this node, regardless of the cluster's mode.
     package var leastAccess = AccessMode.off
-    /// Whether `ACL SETUSER` stores rules that allow no more than in Redis.
-    package var hasExactACL = false
     /// The memory budget for clients in bytes. Nil selects a share of the memory that the process may use.
     package var memoryMax: Int?
     /// The total size of the store's caches in bytes. Nil derives it from `memoryMax`.

@@ -1,7 +1,5 @@
 import Foundation
 import GyreHTTP
-import Logging
-import Synchronization
 import Testing
 
 @Suite("Host names over HTTP", .serialized)
@@ -50,49 +48,11 @@ struct HostTests {
         }
     }
 
-    @Test("a data directory from before is served to every name, with a warning, until one is allowed")
-    func olderDirectory() async throws {
-        let directory = NSTemporaryDirectory() + "gyre-hosts-\(UInt64.random(in: 0 ... .max))"
-        defer { try? FileManager.default.removeItem(atPath: directory) }
-        let new = HostNames(allowed: [], dataDirectory: directory)
-        try FileManager.default.createDirectory(atPath: directory + "/store", withIntermediateDirectories: true)
-        let lines = LogLines()
-        let log = Logger(label: "test") { _ in lines }
-        func status(_ hosts: HostNames) async throws -> Int {
-            var status = 0
-            try await ListenerFixture.with(hosts: hosts, log: log) { listener in
-                _ = try await listener.ask(bytes: Self.bytes("GET", ["pages.example"]))
-                status = try await listener.ask(bytes: Self.bytes("GET", ["pages.example"])).status
-            }
-            return status
+    @Test(arguments: [([], 421), (["a.example"], 421), (["Pages.Example"], 404), (["*"], 404)] as [([String], Int)])
+    func otherNamesMustBeAllowed(allowed: [String], status: Int) async throws {
+        try await ListenerFixture.with(hosts: HostNames(allowed: allowed)) { listener in
+            let answer = try await listener.ask(bytes: Self.bytes("GET", ["pages.example"]))
+            #expect(answer.status == status)
         }
-        #expect(try await status(HostNames(allowed: [], dataDirectory: directory)) == 404)
-        #expect(lines.all.withLock { $0.count { $0.contains("--http-allowed-host") } } == 1)
-        #expect(try await status(HostNames(allowed: ["a.example"], dataDirectory: directory)) == 421)
-        #expect(try await status(HostNames(allowed: ["Pages.Example"], dataDirectory: directory)) == 404)
-        #expect(try await status(HostNames(allowed: ["*"], dataDirectory: directory)) == 404)
-        // One that was new when these rules were there keeps them at its next start.
-        #expect(try await status(new) == 421)
-        new.noteDirectory()
-        #expect(try await status(HostNames(allowed: [], dataDirectory: directory)) == 421)
     }
-}
-
-/// Keeps what is logged.
-private final class LogLines: LogHandler, Sendable {
-    let all = Mutex<[String]>([])
-    var metadata: Logger.Metadata {
-        get { [:] }
-        set {}
-    }
-    var logLevel: Logger.Level {
-        get { .warning }
-        set {}
-    }
-    subscript(metadataKey _: String) -> Logger.Metadata.Value? {
-        get { nil }
-        set {}
-    }
-
-    func log(event: LogEvent) { self.all.withLock { $0.append("\(event.message)") } }
 }

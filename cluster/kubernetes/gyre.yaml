@@ -1,4 +1,5 @@
 # A three-node Gyre cluster. See docs/operating/kubernetes.md for instructions.
+# The pods start only if you also add one of the components "secure" and "open".
 
 # Service for clients. Any node accepts any request.
 apiVersion: v1
@@ -100,8 +101,6 @@ spec:
             - { name: GYRE_LISTEN, value: "0.0.0.0:7400" }
             - { name: GYRE_HTTP, value: "0.0.0.0:7401" }
             - { name: GYRE_RESP, value: "0.0.0.0:7402" }
-            # Makes the rules of ACL SETUSER allow no more than in Redis.
-            - { name: GYRE_EXACT_ACL, value: "on" }
             - { name: GYRE_ADVERTISE, value: "$(GYRE_NAME).gyre-nodes.$(NAMESPACE).svc:7400" }
             # These seeds are enough for a cluster of any size. The cluster forms when two of them are running or,
             # if GYRE_REPLICAS is 1, when the first one is running.

@@ -1,69 +1,20 @@
-import Glibc
 import Logging
 import NIOCore
-import Synchronization
 
 /// The host names that clients may use to reach a node over loopback.
 ///
 /// Browsers isolate pages by host name. In a DNS rebinding attack, the owner of an open page points its name at
 /// 127.0.0.1, and the browser then treats this node as the same origin. The node therefore accepts only names that an
 /// attacker cannot control: loopback addresses, `localhost`, and the names that the operator adds.
-///
-/// Sendable: a lock protects the set of logged names.
-package final class HostNames: Sendable {
-    /// The maximum number of distinct names that are logged.
-    private static let loggedMax = 16
-    private static let fileName = "http-names"
-
+package struct HostNames: Sendable {
     private let allowed: Set<String>
-    private let refusesOthers: Bool
-    /// The path of a marker file that shows that the data directory was created by a version that checks host names.
-    /// Nil if no marker needs to be written.
-    private let note: String?
-    private let logged = Mutex<Set<String>>([])
 
     /// Accepts the loopback names and `allowed`, and refuses all others. `*` allows every name.
-    package init(allowed: [String] = []) {
-        self.allowed = Set(allowed.map { $0.lowercased() })
-        self.refusesOthers = true
-        self.note = nil
-    }
-
-    /// Creates the rules for a node that is about to start. A data directory that predates these rules accepts all
-    /// names, with a warning, until the operator allows a specific name.
-    package init(allowed: [String], dataDirectory: String) {
-        let note = "\(dataDirectory)/\(Self.fileName)"
-        func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
-        let isNew = !exists("\(dataDirectory)/identity.json") && !exists("\(dataDirectory)/store")
-        self.allowed = Set(allowed.map { $0.lowercased() })
-        self.refusesOthers = !allowed.isEmpty || isNew || exists(note)
-        self.note = isNew ? note : nil
-    }
-
-    /// Writes the marker file. Call this before the node starts: a failed start leaves a data directory behind, which
-    /// without the marker would seem to predate these rules. Call it again once the directory exists, in case its
-    /// parent was missing.
-    package func noteDirectory() {
-        guard let note = self.note else { return }
-        mkdir(String(note.dropLast(Self.fileName.utf8.count)), 0o700)
-        guard let file = fopen(note, "w") else { return }
-        fputs("Over loopback, HTTP requests are answered for localhost and --http-allowed-host only.\n", file)
-        fclose(file)
-    }
+    package init(allowed: [String] = []) { self.allowed = Set(allowed.map { $0.lowercased() }) }
 
     /// Whether to serve a request for `host` that arrived over loopback.
-    func answers(to host: String, _ log: Logger) -> Bool {
-        if Self.isLoopback(host) || self.allowed.contains(host) || self.allowed.contains("*") { return true }
-        if self.refusesOthers { return false }
-        let isFirst = self.logged.withLock { $0.count < Self.loggedMax && $0.insert(host).inserted }
-        if isFirst {
-            log.warning(
-                """
-                served an HTTP request for an unlisted host name over loopback, which allows DNS rebinding attacks; \
-                list your clients' host names with --http-allowed-host so that all others are refused
-                """, metadata: ["host": "\(host.prefix(255))"])
-        }
-        return true
+    func answers(to host: String, _: Logger) -> Bool {
+        Self.isLoopback(host) || self.allowed.contains(host) || self.allowed.contains("*")
     }
 
     /// Extracts the host from a `Host` header, in lower case and without port or brackets. The result is empty if the

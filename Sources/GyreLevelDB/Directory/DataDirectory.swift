@@ -57,6 +57,7 @@ package final class DataDirectory: Sendable {
         }
         self.lock = try DirectoryLock(path)
         let pinned = self.lock.directory.path
+        try Self.restrictSubdirectories(of: pinned)
         let store = pinned + "/store"
         let noted = try IdentityFile.read(in: pinned)
         if let noted, noted.cluster != cluster {
@@ -93,6 +94,18 @@ package final class DataDirectory: Sendable {
         Self.keepSpare(options.spareFile)
         do throws(FileError) { try Directories.sync(pinned) } catch {
             throw .inaccessible(path: path, reason: error.description)
+        }
+    }
+
+    /// Denies other users access to the stores, which earlier releases or a restore from a copy may have left readable.
+    /// The directory itself stays as it is, because it may be a mount point or shared with other programs.
+    private static func restrictSubdirectories(of directory: String) throws(DataDirectoryError) {
+        let stores = Files.names(inDirectory: directory).filter { $0 == "store" || $0.hasPrefix("store.put-back-") }
+        let setAside = SetAside(in: directory)
+        for path in stores.map({ "\(directory)/\($0)" }) + setAside.numbers.map(setAside.path) {
+            do throws(FileError) { try Files.makePrivate(directory: path) } catch {
+                throw .inaccessible(path: PinnedDirectory.realPaths(in: path), reason: error.description)
+            }
         }
     }
 

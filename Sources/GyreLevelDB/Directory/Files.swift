@@ -65,6 +65,14 @@ enum Files {
         try Directories.sync(parent)
     }
 
+    /// Restricts a directory to its owner. A process that uses the directory through its group cannot change the mode,
+    /// which is an error only if all users have access.
+    static func makePrivate(directory path: String) throws(FileError) {
+        var status = stat()
+        guard stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFDIR, status.st_mode & 0o077 != 0 else { return }
+        if chmod(path, 0o700) != 0, status.st_mode & 0o007 != 0 { throw FileError("set mode 0700 on", path) }
+    }
+
     /// The available and total bytes of the file system that contains `path`.
     static func room(_ path: String) -> (free: UInt64, size: UInt64)? {
         var figures = statvfs()

@@ -63,7 +63,7 @@ final class LevelDB: @unchecked Sendable {
         let isStrict = mode == .serving || mode == .salvaging
         let failurePrefix = "cannot open the store in \(PinnedDirectory.realPaths(in: path))"
         do throws(FileError) {
-            try Files.makeDirectory(path, mode: 0o755)
+            try Files.makeDirectory(path)
             self.directory = try PinnedDirectory(path)
             self.bytesCutOff = isStrict ? try LogTail.cut(inDirectory: self.directory.path) : 0
         } catch { throw StorageFailure("\(failurePrefix): \(error)") }

@@ -1,16 +1,21 @@
 import GyreBase
-import GyreMembership
+package import GyreMembership
 import GyreMessages
 import GyreNode
 import GyreSecurity
 import GyreTLS
 import Logging
+import NIOCore
 
 extension ServerOptions {
-    /// Whether another machine can reach one of the listeners.
-    var isReachedByOthers: Bool {
-        ([self.listen, self.resp].compactMap { $0 } + self.otherListeners).contains { address in
-            !(address.host == "localhost" || address.host == "::1" || address.host.hasPrefix("127."))
+    /// The listeners that other machines may be able to reach. A host name other than `localhost` counts as public,
+    /// because its address can change.
+    package var publicListeners: [PeerAddress] {
+        ([self.listen, self.resp].compactMap { $0 } + self.otherListeners).filter { address in
+            guard let ip = (try? SocketAddress(ipAddress: address.host, port: 0))?.ipAddress else {
+                return address.host.lowercased() != "localhost"
+            }
+            return ip != "::1" && !ip.hasPrefix("127.")
         }
     }
 }
@@ -27,6 +32,9 @@ extension NodeShell {
     /// The status counters for certificates and authentication.
     var securityCounters: [StatusReport.Counter] {
         var counters = [StatusReport.Counter(name: StatusReport.openToOthers, value: self.openness)]
+        if self.access.mode == .off, self.hasStandardUser {
+            counters.append(StatusReport.Counter(name: StatusReport.defaultUserIgnored, value: 1))
+        }
         if let tls = self.tls {
             counters.append(StatusReport.Counter(name: StatusReport.certificateEnd, value: tls.expires.milliseconds))
             counters.append(StatusReport.Counter(name: StatusReport.certificateFailures, value: tls.failures))

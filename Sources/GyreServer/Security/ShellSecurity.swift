@@ -21,8 +21,7 @@ struct ShellSecurity {
     ///
     /// - Throws: `invalidOption` or `storage` if a file cannot be used.
     init(_ options: ServerOptions, _ log: Logger) throws(ServerError) {
-        self.board = AccessSnapshot(hasExactRules: options.hasExactACL)
-        self.isReachedByOthers = options.isReachedByOthers
+        self.isReachedByOthers = !options.publicListeners.isEmpty
         if let settings = options.tls, settings.mode != .off {
             self.tls = try ServerTLS(settings, cluster: options.cluster, name: options.name, log: log)
         }

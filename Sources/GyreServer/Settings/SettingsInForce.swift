@@ -143,7 +143,6 @@ package struct SettingsInForce: Sendable {
             ("tls-cert", options.tls?.files.certificate), ("tls-key", options.tls?.files.key),
             ("tls-ca", options.tls?.files.authorities), ("audit", audit?.log.path),
             ("audit-bucket", audit?.buckets.map(\.text).joined(separator: ",")),
-            ("exact-acl", onOff(options.hasExactACL)),
             ("audit-keys", onOff(audit?.log.hasKeys ?? false)),
             ("audit-bytes", audit.map { Self.size($0.log.bytesMax) }),
         ]

@@ -18,6 +18,8 @@ import ServiceLifecycle
 /// Runs the node and its services.
 extension ServeCommand {
     static func serve(_ options: ServerOptions, _ listeners: Listeners, _ level: Logger.Level) async throws {
+        // Only the node's user may read what the node writes, even if the data directory is open to others.
+        umask(0o077)
         var options = options
         options.isOwnProcess = true
         var log = LogQueue.shared.start()
@@ -29,13 +31,11 @@ extension ServeCommand {
         let exporter = listeners.http.map { _ in PrometheusExporter() }
         if let exporter { MetricsSystem.bootstrap(exporter) }
         let tracer = try Self.makeTracer(listeners, options)
-        let hosts = HostNames(allowed: listeners.httpHosts, dataDirectory: options.dataDirectory)
+        let hosts = HostNames(allowed: listeners.httpHosts)
         let server: GyreServer
         do throws(ServerError) {
             if let address = listeners.http { try HTTPListener.check(address) }
-            hosts.noteDirectory()
             server = try await GyreServer.start(options, tracer: tracer, log: log)
-            hosts.noteDirectory()
         } catch { throw Self.failure(error) }
         if !Allocator.isJemalloc {
             log.warning(

@@ -22,10 +22,11 @@ struct ServeCommand: AsyncParsableCommand {
         commandName: "serve",
         abstract: "Run a node in the foreground.",
         discussion: """
-            The node runs until it receives SIGTERM or SIGINT. For example, to start the first of three nodes:
+            The node runs until it receives SIGTERM or SIGINT. For example, to start the first of three nodes on a \
+            trusted network:
 
               gyre serve --name n1 --data /var/lib/gyre \\
-                --listen 10.0.0.1:7400 \\
+                --listen 10.0.0.1:7400 --auth off --tls off \\
                 --seed 10.0.0.1 --seed 10.0.0.2 --seed 10.0.0.3
 
             Settings can also come from environment variables (GYRE_NAME, GYRE_DATA and so on) or from a YAML file \
@@ -198,17 +199,10 @@ struct ServeCommand: AsyncParsableCommand {
     @Option(
         help: """
             Minimum authentication mode for this node: off, audit or on. If 'gyre auth' sets a stricter mode for the \
-            cluster, that mode applies.
+            cluster, that mode applies. Required if the node listens on an address other than loopback.
             """,
         completion: .list(["off", "audit", "on"]))
     var auth: String?
-    @Option(
-        help: """
-            Make the rules of ACL SETUSER allow no more than in Redis: on or off. Stored users keep their rights. \
-            Default: off.
-            """,
-        completion: .list(["on", "off"]))
-    var exactAcl: String?
     @OptionGroup var audit: AuditFlags
     @Option(
         help:
@@ -330,7 +324,6 @@ struct ServeCommand: AsyncParsableCommand {
         options.tls = try self.tls.settings(settings)
         options.leastAccess =
             try settings.mode(self.auth, "auth", mustBe: "off, audit or on", on: "on") { AccessMode(text: $0) } ?? .off
-        options.hasExactACL = try settings.isOn(self.exactAcl, "exact-acl") ?? false
         options.audit = try self.audit.settings(settings, name: name)
         try self.readRoom(settings, &options)
         options.advertise = try settings.address(self.advertise, "advertise", port: options.listen.port)
@@ -363,6 +356,7 @@ struct ServeCommand: AsyncParsableCommand {
             (settings.label("resp"), options.resp),
         ])
         options.origins = settings.origins
+        try PublicListeners.check(options)
         options.origins["config"] = file.map { _ in self.config == nil ? .environment : .flag }
         options.otherSettings = [
             "http": listeners.http?.description, "http-allowed-host": listeners.httpHosts.joined(separator: ","),

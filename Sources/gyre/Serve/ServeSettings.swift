@@ -15,7 +15,7 @@ final class ServeSettings {
             "trace-file", "trace-file-max", "away-max", "replace-after", "http-allowed-host", "expiry-delay", "auth",
             "memory", "cache", "io-threads", "scripts", "hold", "pace", "resp-advertise", "region",
             "advertise-region", "region-links", "change-log", "strict-redis", "resp-cluster", "hold-format",
-            "auto-repair", "exact-acl",
+            "auto-repair",
         ] + TLSServeFlags.names + AuditFlags.names)
     /// Maps aliases to setting names. Client commands and bucket properties use these short names for R and W.
     static let aliases = ["r": "reads", "w": "writes"]
@@ -30,9 +30,10 @@ final class ServeSettings {
     /// For each setting that the environment sets under an alias, that alias.
     private var aliasesInEnvironment: [String: String] = [:]
 
-    /// Reads the environment and the optional file. An unknown name is an error in the file, and a warning in the
-    /// environment.
+    /// Reads the environment and the optional file. An unknown name is an error in the file. In the environment, it is
+    /// an error only if it resembles a setting.
     init(file: String?) throws {
+        try EnvironmentNames.refuseMisspelledSettings()
         EnvironmentNames.warn()
         try self.readAliasVariables()
         guard let file else { return }

@@ -10,7 +10,7 @@ struct TLSServeFlags: ParsableArguments {
         name: .customLong("tls"),
         help: """
             TLS mode: off, prefer (also accept unencrypted connections) or require. Default: require if certificate \
-            files are given, otherwise off.
+            files are given. Without them, a node that listens on an address other than loopback needs --tls off.
             """,
         completion: .list(["off", "prefer", "require"]))
     var mode: String?

@@ -11,8 +11,8 @@ enum EnvironmentNames {
         "SWIM_SECONDS", "TEST_SEED", "TORTURE_SECONDS", "UNSUPPORTED_BINARY",
     ]
 
-    /// Variables that do not correspond to a node setting.
-    private static let others = ["NODES", "USER", "SECRET", "SECRET_FILE", "CONFIG", "CLIENT_CONFIG"]
+    /// Variables that only client commands read.
+    private static let ofClients = ["NODES", "USER", "SECRET", "SECRET_FILE", "CLIENT_CONFIG"]
 
     /// The value of `GYRE_<name>`, or nil if it is unset or empty.
     static func value(_ name: String) -> String? { self.value(ofWhole: "GYRE_" + name) }
@@ -34,17 +34,31 @@ enum EnvironmentNames {
     static func warn() { self.warnOnce }
 
     private static let warnOnce: Void = {
-        let names = ServeSettings.names.union(ServeSettings.aliases.keys).map(Self.spelt) + Self.others
-        for (variable, value) in ProcessInfo.processInfo.environment.sorted(by: { $0.key < $1.key }) {
-            guard variable.hasPrefix("GYRE_") else { continue }
-            let name = String(variable.dropFirst(5))
-            guard !names.contains(name), !Self.ofScripts.contains(name), !Self.isOfKubernetes(name, value) else {
-                continue
-            }
-            let meant = Spelling.nearest(name, among: names).map { "; did you mean GYRE_\($0)?" } ?? ""
-            StandardStreams.writeError("gyre: \(variable) is not a setting and is ignored\(meant)")
+        for (name, meant) in Self.unknown {
+            let question = meant.map { "; did you mean GYRE_\($0)?" } ?? ""
+            StandardStreams.writeError("gyre: GYRE_\(name) is not a setting and is ignored\(question)")
         }
     }()
+
+    /// Throws if an unknown variable resembles a node setting, because the node would silently run without it.
+    static func refuseMisspelledSettings() throws(CommandFailure) {
+        for case (let name, let meant?) in self.unknown where !self.ofClients.contains(meant) {
+            throw CommandFailure(.usage, "GYRE_\(name) is not a setting; rename it to GYRE_\(meant), or unset it")
+        }
+    }
+
+    /// The unknown variables, each with the known one that it resembles. The names are without the prefix.
+    private static var unknown: [(name: String, meant: String?)] {
+        let settings = (ServeSettings.names.map(Self.spelt) + ["CONFIG"]).sorted()
+        let names = settings + ServeSettings.aliases.keys.map(Self.spelt).sorted() + Self.ofClients
+        return ProcessInfo.processInfo.environment.sorted { $0.key < $1.key }.compactMap { variable, value in
+            let name = String(variable.dropFirst(5))
+            guard variable.hasPrefix("GYRE_"), !names.contains(name), !Self.ofScripts.contains(name),
+                !Self.isOfKubernetes(name, value)
+            else { return nil }
+            return (name, Spelling.nearest(name, among: names) ?? settings.last { name.hasPrefix($0 + "_") })
+        }
+    }
 
     /// Whether Kubernetes set this variable. For each service named gyre or gyre-something, it sets variables such as
     /// GYRE_SERVICE_HOST, GYRE_PORT=tcp://… and GYRE_PORT_7400_TCP_ADDR.
