@@ -54,10 +54,14 @@ def heard(subscriber, ops):
 def test_messages_and_scripts_need_a_grant(node):
     node.add_user("nobody", "read,write:carts")
     node.add_user("reader", "read:redis:3")
+    node.add_user("writer", "write:redis:3")
     of_all = "SCRIPT FLUSH|SLOWLOG RESET|CONFIG SET slowlog-max-len 1|PUBLISH __keyevent@3__:expired k|PUBLISH __keyspace@3__:k del"
-    of_grants = "PUBLISH news x|PUBSUB CHANNELS|SCRIPT LOAD return|CONFIG SET notify-keyspace-events gxKE|PSUBSCRIBE *"
-    expect_permissions(node.client("nobody"), "PING|SLOWLOG LEN", f"{of_all}|{of_grants}|SUBSCRIBE news")
-    expect_permissions(node.client("reader"), of_grants, "")
+    of_readers = "PUBSUB CHANNELS|PSUBSCRIBE *"
+    of_writers = "PUBLISH news x|CONFIG SET notify-keyspace-events gxKE"
+    expect_permissions(node.client("nobody"), "PING|SLOWLOG LEN", f"{of_all}|{of_readers}|{of_writers}|SCRIPT LOAD return|SUBSCRIBE news")
+    expect_permissions(node.client("writer"), f"SCRIPT LOAD return|{of_writers}", of_readers)
+    expect_permissions(node.client("reader"), "", of_writers)
+    expect_permissions(node.client("reader"), f"SCRIPT LOAD return|{of_readers}", "")
     expect_permissions(node.client("reader"), "", f"{of_all}|SUBSCRIBE __keyevent@0__:del")
     expect_permissions(node.client("reader"), "SUBSCRIBE __keyevent@3__:del", "")
     expect_permissions(node.client("ops"), "SCRIPT FLUSH|SLOWLOG RESET", "PUBLISH __keyevent@0__:expired k")
@@ -78,10 +82,10 @@ def test_slow_log_shows_arguments_only_to_users_who_may_monitor(node):
 
 def test_subscribers_are_notified_only_of_keys_that_they_may_read(node):
     node.add_user("writer", "write:redis")
-    node.add_user("second", "list:redis:1")
+    node.add_user("second", "read:redis:1")
     ops = node.client("ops")
-    team = acl_user(node, "hearer", "~mine:* +@read")
-    subscribers = [team, node.client("writer"), node.client("second")]
+    team = acl_user(node, "hearer", "~mine:* &* +@read +psubscribe")
+    subscribers = [team, acl_user(node, "writer", "+psubscribe"), node.client("second")]
     for subscriber in subscribers:
         subscriber.send([["PSUBSCRIBE", "__key*", "end"]])
         assert [subscriber.reply()[2], subscriber.reply()[2]] == [1, 2]
@@ -104,7 +108,7 @@ def test_a_rule_changes_only_what_it_names(node):
         assert grants_of(node, "shop") == grants, (line, grants_of(node, "shop"))
     more = acl_user(node, "more", "~* +@read")
     assert ops("ACL", "SETUSER", "more", "+set") == "OK"
-    expect_permissions(more, "GET k|SET k 1|PING", "DEL k|INCR k")
+    expect_permissions(more, "GET k|SET k 1", "DEL k|INCR k|PING")
     # What follows in a pipeline finds the user.
     assert ops.pipeline([["ACL", "SETUSER", "quick", "on"], ["ACL", "DELUSER", "quick"], ["ACL", "GETUSER", "quick"]]) == ["OK", 1, None]
 
@@ -132,7 +136,7 @@ def test_common_acl_rules_are_enforced(node):
         # What is shown makes the same user again.
         shown = next(text for text in ops("ACL", "LIST") if text.startswith(f"user line{number} "))
         expect_permissions(acl_user(node, f"again{number}", shown.split(" ", 2)[2]), allowed, refused)
-    assert ops("ACL", "GETUSER", "line3")[4:10] == ["commands", "-@all +get", "keys", "~cached:*", "channels", "&*"]
+    assert ops("ACL", "GETUSER", "line3")[4:10] == ["commands", "-@all +get", "keys", "~cached:*", "channels", ""]
     assert ops("ACL", "DRYRUN", "line3", "GET", "cached:1") == "OK" != ops("ACL", "DRYRUN", "line3", "GET", "other")
     assert ops("ACL", "SETUSER", "hashed", "on", "#" + hashlib.sha256(b"pass word").hexdigest()) == "OK"
     node.client("hashed", "pass word")
@@ -217,8 +221,18 @@ def test_the_logs_record_users_and_their_actions(node, tmp_path):
     until(lambda: any("requested FLUSHALL" in line and "ops" in line for line in node.log().splitlines()), "the flush is logged")
 
 
-def test_only_the_owner_can_read_the_data_directory(node):
-    assert node.data.stat().st_mode & 0o777 == 0o700
+def test_only_the_owner_can_read_the_data(node):
+    def readable(*paths):
+        return [path.name for path in paths if path.stat().st_mode & 0o077]
+
+    assert readable(node.data, *node.data.rglob("*")) == []
+    node.stop()
+    stores = [node.data / name for name in ("store", "store.put-back-1", "damaged-1")]
+    for directory in [node.data, node.data / "other", *stores]:
+        directory.mkdir(exist_ok=True)
+        directory.chmod(0o755)
+    node.start()
+    assert readable(node.data, node.data / "other", *stores) == [node.data.name, "other"]
 
 
 def test_stored_scripts_are_shared_and_cannot_be_replaced(node):

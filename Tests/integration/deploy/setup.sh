@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 # Downloads Prometheus for the tests of the dashboard, and becomes root for the tests of Kubernetes.
 #
-# packages: openssl
+# packages: iproute2 openssl
 # shellcheck disable=SC2154 # Tests/lib.sh sets these variables.
 # The package is only unpacked, because installing it would start a server.
 unpack_prometheus() {

@@ -49,6 +49,18 @@ def test_grace_period_outlasts_the_pre_stop_hook():
     assert int(wait_max) + 30 <= spec["terminationGracePeriodSeconds"]
 
 
+def test_pods_start_only_with_a_component(kubelet):
+    def check(**options):
+        # The other tests replace the wildcard address with one on loopback, which needs no component.
+        variables = [variable for variable in kubelet.container["env"] if "value" in variable]
+        env = {variable["name"]: re.sub(r"\$\(\w+\)", "a", variable["value"]) for variable in variables}
+        return gyre("serve", "--check", "--name=a", f"--data={kubelet.directory}", env=env, **options).output
+
+    assert "you must set --auth and --tls" in check(code=64)
+    kubelet.apply_patch(MANIFEST.parent / "open/patch.yaml")
+    assert check() == "ok\n"
+
+
 def wait_until_healthy(kubelet, count):
     """Waits until every pod reports a healthy cluster of `count` members without hints."""
 
@@ -149,8 +161,9 @@ def test_single_pod_with_one_replica_serves(kubelet):
 
 
 def test_secure_component_passes_its_probes_and_accepts_a_first_user_and_the_backup_job(cluster, kubelet):
-    section = (ROOT / "docs/operating/kubernetes.md").read_text().partition("## Encryption and users")[2]
-    create_secret, add_user = re.findall(r"```sh\n(.*?)```", section, re.DOTALL)[:2]
+    page = (ROOT / "docs/operating/kubernetes.md").read_text()
+    create_secret = re.search(r"gyre certs init\n.*?(?=```)", page, re.DOTALL)[0]
+    add_first_user, add_backup_user = re.findall(r"kubectl exec gyre-0 -- (gyre user add .*)", page)
     kubelet.apply_patch(MANIFEST.parent / "secure/patch.yaml")
     # The page's commands run with a kubectl that only prints its arguments.
     (directory := cluster.directory / "operator").mkdir()
@@ -164,15 +177,14 @@ def test_secure_component_passes_its_probes_and_accepts_a_first_user_and_the_bac
     first = pods[0]
     assert first.http("/healthz")[0] != 200, "a probe without HTTPS must fail"
     assert first.http("/metrics", scheme="HTTPS")[0] == 401
-    assert "gyre_" in first.execute(add_user.removeprefix("kubectl exec gyre-0 -- ")).stdout
+    assert "gyre_" in first.execute(add_first_user).stdout
     until(lambda: first.execute("gyre status --check", code=None).code == 0, "a pod sees a healthy cluster")
     assert first.execute("gyre can-stop --wait --delay 1ms").stdout == "gyre-0 can stop\n"
     # An import from a pipe needs a writable TMPDIR.
     first.execute("gyre import - --format jsonl --bucket piped", input='{"key":"k","value":"imported"}\n')
     assert first.execute("gyre get --bucket piped k").stdout.strip() == "imported"
 
-    add_user = re.search(r"kubectl exec gyre-0 -- (gyre user add .*)", section.partition("## Backups")[2])[1]
-    secret = first.execute(f"{add_user} --json").json()["secret"]
+    secret = first.execute(f"{add_backup_user} --json").json()["secret"]
     login = {"GYRE_TLS_CA": "/certs/ca.pem", "GYRE_USER": "backup", "GYRE_SECRET": secret}
     assert "users    2" in kubelet.run_backup({"BACKUP_DESTINATION": "/tmp/backups", **login}).stdout
     (state,) = first.execute("gyre status --json").json()["backups"]

@@ -29,7 +29,7 @@ def agent(cluster):
         pytest.skip("run Tests/run kubernetes")
     api = ControlPlane(cluster, Path(os.environ["KUBERNETES_PROGRAMS"]))
     shutil.copytree(MANIFEST.parent, api.directory / "shop/gyre")
-    (api.directory / "shop/kustomization.yaml").write_text(f"namespace: {NAMESPACE}\nresources: [gyre]\n")
+    (api.directory / "shop/kustomization.yaml").write_text(f"namespace: {NAMESPACE}\nresources: [gyre]\ncomponents: [gyre/open]\n")
     api.kubectl("create", "namespace", NAMESPACE)
     api.kubectl("apply", "-k", api.directory / "shop")
     kubelet = Kubelet(cluster)

@@ -76,7 +76,10 @@ def test_format_11_users_keep_their_passwords_and_accept_rules(cluster):
     shop = node.client("shop", "second")
     assert shop("EXISTS", "a", "b") == 2
     assert is_error(shop("DEL", "a"), "NOPERM")
-    assert shop("PUBLISH", "news", "x") == 0
+    # The user was set with `~* +@read`.
+    assert is_error(shop("PUBLISH", "news", "x"), "NOPERM") and is_error(shop("SUBSCRIBE", "news"), "NOPERM")
+    # This directory is older than the check of host names.
+    assert node.http("GET", "/ping", headers={"Host": "pages.example"}).status == 421
     node.restart(signal.SIGKILL)
     ops = node.client("ops", "first")
     assert ops("ACL", "SETUSER", "new", "reset", "on", "~*", "&*", "+@read", "+@write") == "OK"
