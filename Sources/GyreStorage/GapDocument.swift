@@ -30,6 +30,8 @@ package struct GapDocument: Hashable, Sendable {
     package var mustCompareAll = false
     /// Whether the store was kept although it is an outdated copy, and no operator has accepted that yet.
     package var mayHaveRevived = false
+    /// Whether the gaps stand for a corrupt last write, which may have been a vote on a transaction.
+    package var hasLostLastWrite = false
 
     package init() {}
 
@@ -40,7 +42,10 @@ package struct GapDocument: Hashable, Sendable {
     package var body: ByteBuffer {
         var writer = ByteWriter()
         writer.writeInteger(Self.version)
-        writer.writeInteger(UInt8((self.mustCompareAll ? 1 : 0) | (self.mayHaveRevived ? 2 : 0)))
+        var flags: UInt8 = self.mustCompareAll ? 1 : 0
+        if self.mayHaveRevived { flags |= 2 }
+        if self.hasLostLastWrite { flags |= 4 }
+        writer.writeInteger(flags)
         writer.writeVarint(UInt64(self.ranges.count))
         for range in self.ranges {
             writer.writeInteger(range.lowerBound.rawValue)
@@ -66,6 +71,7 @@ package struct GapDocument: Hashable, Sendable {
         let flags = try reader.readFixed(as: UInt8.self)
         self.mustCompareAll = flags & 1 != 0
         self.mayHaveRevived = flags & 2 != 0
+        self.hasLostLastWrite = flags & 4 != 0
         for _ in 0..<(try reader.readVarint()) {
             let first = Token(rawValue: try reader.readFixed())
             let last = Token(rawValue: try reader.readFixed())

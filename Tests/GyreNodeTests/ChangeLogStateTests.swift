@@ -31,6 +31,17 @@ import Testing
             asker: NodeID(rawValue: 1), tag: tag, request: FeedRequest(bucket: nil, prefix: ByteBuffer(), cursor: nil))
     }
 
+    @Test func aLossNeedsANewEpochEvenWhileARunIsBeingStored() {
+        var log = self.log(epoch: 5, 0..<10)
+        #expect(self.turn(&log) == .newRun)
+        log.beginRun(6)
+        log.noteLoss()
+        _ = log.endTurn(epoch: 5)
+        #expect(self.turn(&log) == .onWithNewEpoch)
+        _ = log.endTurn(epoch: 7)
+        #expect(log.isOn)
+    }
+
     @Test func logIsCompleteOnlyIfItStartsBeforeTheFirstWrite() {
         var log = self.log()
         #expect(self.turn(&log) == .onFromFirstWrite)

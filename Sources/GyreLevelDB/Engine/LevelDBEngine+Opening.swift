@@ -111,7 +111,7 @@ extension LevelDBEngine {
     /// (docs/internals/causality.md). Such a loss cannot be distinguished from a killed process, so every unclean
     /// shutdown counts.
     static func beginIncarnation(
-        of owner: NodeID, _ database: LevelDB, _ options: LevelDBOptions, _ state: RecoveredState
+        of owner: NodeID, _ database: LevelDB, _ options: LevelDBOptions, _ state: inout RecoveredState
     ) throws
         -> NodeID?
     {
@@ -121,6 +121,11 @@ extension LevelDBEngine {
         var batch = try WriteBatch()
         if marks, !isMarked { batch.put(mark.key, mark.value(ByteBuffer())) }
         if isMarked, !marks { batch.delete(mark.key) }
+        // The change log may lack writes too. It needs a new epoch even if this start fails after removing the mark.
+        if isMarked, state.changes.epoch != 0 {
+            state.changes.epoch = 0
+            batch.put(NodeRecord.changes.key, NodeRecord.changes.value(state.changes.body))
+        }
         // An older program does not maintain this count.
         let transactions = ByteBuffer(integer: UInt64(state.transactions.count))
         if (try? self.body(.transactionCount, database, "open transactions")) != transactions {

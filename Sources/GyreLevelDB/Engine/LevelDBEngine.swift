@@ -94,7 +94,7 @@ package final class LevelDBEngine: Sendable {
             self.treeLog = try self.database.openTreeLog(
                 &recovered, isWanted: options.logsTreeChanges, mustBeIntact: maySalvage)
             recovered.suspects = SetAside(in: Directories.parent(of: path)).suspects(of: recovered.gaps.salvages)
-            if let author = try Self.beginIncarnation(of: owner, self.database, options, recovered) {
+            if let author = try Self.beginIncarnation(of: owner, self.database, options, &recovered) {
                 recovered.author = author
                 recovered.isAuthorUnused = true
             }

@@ -70,6 +70,7 @@ struct Survey {
     mutating func makePlanForLostWrite() throws(StoreRepairError) -> SalvagePlan {
         var gaps = try self.storedGaps()
         gaps.ranges.append(Token(rawValue: 0)...Token(rawValue: .max))
+        gaps.hasLostLastWrite = true
         self.plan.remove(.checkpoint)
         return try self.makePlanForLostWrites(gaps)
     }

@@ -50,7 +50,7 @@ package struct ChangeLogState {
     package private(set) var updates: UInt64 = 0
     /// When the log became final because the node is leaving; nil before that.
     package private(set) var finalAt: Instant?
-    /// Whether the log may lack the last writes before a restart. If so, it needs a new epoch.
+    /// Whether the log may lack changes, such as the last writes before a restart. If so, it needs a new epoch.
     private var isBroken: Bool
     /// Whether this disk has never had a write that belongs in the log.
     private var isUntouched: Bool
@@ -143,6 +143,9 @@ package struct ChangeLogState {
 
     // MARK: - Turning on and off
 
+    /// Records that a key has changed without an entry.
+    package mutating func noteLoss() { self.isBroken = self.isBroken || self.extent.epoch != 0 }
+
     /// Returns the change that the disk has to make, if any. The caller must then call `endTurn` with the disk's reply.
     package mutating func beginTurn(isWanted: Bool, hasPutsInFlight: Bool) -> Turn? {
         guard !self.isTurning else { return nil }
@@ -172,10 +175,10 @@ package struct ChangeLogState {
         if epoch != self.runs.epoch {
             self.runs = LogRuns(epoch: epoch, end: self.extent.end)
             self.needsRun = false
+            self.isBroken = false
         }
         self.extent.epoch = epoch
         self.isTurning = false
-        self.isBroken = false
         self.waitingQuestions = []
         return questions
     }

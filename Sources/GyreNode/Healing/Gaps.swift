@@ -65,6 +65,8 @@ final class Gaps<Host: GapHost & ~Copyable> {
     private var stored = GapDocument()
     private var mustCompareAll = false
     private var mayHaveRevived = false
+    /// See `GapDocument.hasLostLastWrite`.
+    private(set) var hasLostLastWrite = false
     private var hasChanged = false
     private var storesInFlight = 0
     /// Whether a restart could still find an open leaf.
@@ -147,6 +149,7 @@ final class Gaps<Host: GapHost & ~Copyable> {
         self.hasStoredGaps = document.hasGaps
         self.mustCompareAll = document.mustCompareAll
         self.mayHaveRevived = document.mayHaveRevived
+        self.hasLostLastWrite = document.hasLostLastWrite
         for name in document.corruptKeys { _ = self.corruptKeys.insert(name, isHealing: false, at: host.now.instant) }
         for leaf in document.leaves {
             let partition = shape.partition(of: leaf.token)
@@ -289,6 +292,7 @@ final class Gaps<Host: GapHost & ~Copyable> {
         self.corruptKeys.acceptLoss(at: now)
         self.hasChanged = self.hasChanged || self.mayHaveRevived
         self.mayHaveRevived = false
+        self.hasLostLastWrite = false
         self.storeAt = now
     }
 
@@ -475,6 +479,8 @@ final class Gaps<Host: GapHost & ~Copyable> {
         document.salvages = document.hasGaps ? self.stored.salvages : []
         document.mustCompareAll = self.mustCompareAll
         document.mayHaveRevived = self.mayHaveRevived
+        self.hasLostLastWrite = self.hasLostLastWrite && document.hasGaps
+        document.hasLostLastWrite = self.hasLostLastWrite
         self.stored = document
         self.hasChanged = false
         self.storesInFlight += 1

@@ -23,6 +23,8 @@ protocol HandoffHost: NodeContext, ~Copyable {
     mutating func drawTemporaryAuthor() -> NodeID
     /// Tells tombstone collection that a hint was stored.
     mutating func noteHintStored()
+    /// Counts an unreadable hint, and tells the change feed, which would take it for delivered.
+    mutating func noteCorruptHint()
     /// Merges a hint into the local store, and reports the result to `onDelivered`.
     mutating func mergeHint(_ record: ByteBuffer, of name: ObjectName, delivery: UInt64)
     /// Begins a put that leaves the key unchanged.
@@ -246,7 +248,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
                 self.deliver(entry.name, record ?? entry.record, digest, of: target, &host)
             } else {
                 // The hint is unreadable, so anti-entropy must deliver the write instead.
-                host.counters.corruptRecords += 1
+                host.noteCorruptHint()
                 self.noteMissedWrite(entry.name, by: target, &host)
                 self.drop(entry.name, nil, of: target, &host)
             }

@@ -16,6 +16,11 @@ extension Node: HandoffHost {
 
     mutating func noteHintStored() { self.tombstones.noteHintStored() }
 
+    mutating func noteCorruptHint() {
+        self.counters.corruptRecords += 1
+        self.changeLog.noteLoss()
+    }
+
     mutating func mergeHint(_ record: ByteBuffer, of name: ObjectName, delivery: UInt64) {
         self.mergeRecord(record, of: name, from: .localHint(delivery: delivery))
     }

@@ -114,10 +114,12 @@ extension Node {
     private mutating func finish(_ heal: HealOperation) {
         guard !heal.merged.isEmpty || heal.acceptsLoss else { return }
         if heal.needsProof {
-            guard !heal.merged.isEmpty,
+            guard !heal.merged.isEmpty, !self.transactions.missedCommits.contains(heal.name),
                 self.trees.proves(RecordDigest(of: heal.merged.encoded, name: heal.name), of: heal.name)
             else { return }
         }
+        // The feed has no entry for a value that is given up.
+        if heal.acceptsLoss { self.changeLog.noteLoss() }
         self.renewAuthor(before: heal)
         self.refuseUnprepared()
         self.healedKeysInFlight.insert(heal.name)
@@ -127,9 +129,27 @@ extension Node {
         self.store(.heal(work, heal.name, record: record))
     }
 
+    /// Handles a commit that has met a corrupt record. Returns true if the committed record replaces it, which is
+    /// right if there is no other owner. Otherwise a copy of the corrupt record no longer suffices to heal it.
+    mutating func replaceCorruptByCommit(_ name: ObjectName) -> Bool {
+        guard let (part, record) = self.transactions.prepared[name], self.allOwners(of: name.token) == [self.me],
+            !Siblings.isTail(record)
+        else {
+            self.transactions.missedCommits.insert(name)
+            return false
+        }
+        let work = self.diskTag(.heal(name))
+        self.healedKeysInFlight.insert(name)
+        self.wait(for: work.rawValue, part)
+        // Bypass `store`, which would defer the request until this same transaction has ended.
+        self.issue(.heal(work, name, record: record))
+        return true
+    }
+
     /// Handles the disk's reply to the replacement or removal of a corrupt record.
     mutating func onHealStored(_ name: ObjectName, _ outcome: StorageOutcome) {
         self.healedKeysInFlight.remove(name)
+        self.transactions.missedCommits.remove(name)
         if case .removed([true]) = outcome {
             self.usage.table.forget(self.trees.shape.partition(of: name.token))
             return self.noteRemoval(of: name, digest: nil)

@@ -151,6 +151,11 @@ extension Node {
             self.tell(node, part.id, .outcome(outcome))
             return false
         }
+        // A node that may have forgotten its vote must not complete a majority that overlaps the earlier one only in
+        // itself. Its gaps close only after the other owners have ended their transactions.
+        if self.gaps.hasLostLastWrite, case let voters = self.voters(of: parties), voters.needed < voters.nodes.count {
+            return false
+        }
         guard ballot >= part.promised else {
             self.tellWhenDurable(node, part.id, .promised(part.promised, accepted: part.accepted))
             return false

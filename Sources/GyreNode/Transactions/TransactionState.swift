@@ -41,6 +41,8 @@ struct TransactionState {
     /// The keys that have a prepared record. `preparedBytes` is the total size of these records.
     var prepared: [ObjectName: (part: Participation, record: ByteBuffer)] = [:]
     var preparedBytes = 0
+    /// The keys whose committed record could not be merged, because the stored one is corrupt and not healed yet.
+    var missedCommits: Set<ObjectName> = []
     var recent: RecentWrites
     var probes: [UInt64: Probe] = [:]
     var gates: [Gate] = []

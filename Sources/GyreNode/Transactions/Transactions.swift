@@ -239,7 +239,9 @@ extension Node {
             }
             self.refuse(part)
         case .compare(let part, let name, let digest): self.onCompared(name, in: part, expected: digest, outcome)
-        case .merge(let name): _ = self.replicateOutcome(outcome, name)
+        case .merge(let name):
+            if case .refused(.corrupt) = outcome, self.replaceCorruptByCommit(name) { return }
+            _ = self.replicateOutcome(outcome, name)
         }
     }
 

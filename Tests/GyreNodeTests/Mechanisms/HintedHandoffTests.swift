@@ -19,6 +19,7 @@ extension FakeHost: HandoffHost {
     func sequencesOfPuts(from client: UInt64) -> Set<UInt64> { [] }
     func drawTemporaryAuthor() -> NodeID { NodeID(rawValue: 100 + UInt64(self.sent.count)) }
     func noteHintStored() {}
+    mutating func noteCorruptHint() { self.counters.corruptRecords += 1 }
     func mergeHint(_ record: ByteBuffer, of name: ObjectName, delivery: UInt64) {}
     func writeNothing(to name: ObjectName, as id: RequestID) {}
 }
