@@ -52,7 +52,7 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     private var consistent: Bool?
     /// The cluster's `strict-redis` setting; nil if an older version wrote the backup.
     package var isRedisStrict: Bool?
-    /// Whether the cluster had at most N nodes, so that Redis databases were strict regardless of that setting.
+    /// Whether the Redis databases were strict regardless of that setting. Only 0.26.0 wrote this field.
     var isStrictBySize: Bool?
     /// The KMS key with which the store was asked to encrypt the backup's files.
     var kmsKey: String?

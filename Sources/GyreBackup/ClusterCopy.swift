@@ -37,7 +37,6 @@ struct ClusterCopy: Sendable {
         receipt.clusterID = self.clusterID?.description
         let strictness = status.reports.compactMap(StrictnessFigures.init)
         receipt.isRedisStrict = strictness.contains(where: \.isRedisStrict)
-        receipt.isStrictBySize = !strictness.isEmpty && !strictness.contains(where: \.exceedsReplicas)
         var result = Result(receipt: receipt, manifest: self.base)
         let writer = BackupWriter(self.destination, owner: receipt.owner, backup: receipt.backup, base: self.base)
         do {

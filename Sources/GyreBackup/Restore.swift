@@ -56,7 +56,7 @@ package struct Restore: Sendable {
             try await users.skip(self.options.wantsUsers ? "the backup does not include users" : "--no-users was given")
         }
         if self.options.isWhole, self.verified == nil {
-            report.strictness = try await StrictnessRestore(job: job).run(status)
+            report.isRedisStrict = job.checkStrictness(status)
         }
         if !self.options.picksKeys { try await BucketRestore(job: job).run(&report) }
         let selection = self.options.selection

@@ -32,8 +32,8 @@ package struct RestoreReport: Sendable {
     package var failures = LoadFailures()
     /// The outcome for users, or nil if only some keys were restored.
     package var users: UserOutcome?
-    /// The outcome for `strict-redis`, or nil if only some keys were restored.
-    package var strictness: StrictnessOutcome?
+    /// The cluster's setting `strict-redis`, or nil if only some keys were restored.
+    package var isRedisStrict: Bool?
 
     /// The number of keys of the backup that were processed, plus the keys that could not be removed.
     package var all: UInt64 { self.written + self.same + self.newer + self.expired + self.failures.keyCount }

@@ -52,8 +52,9 @@ public struct Bucket: Hashable, Sendable {
         let properties = record.properties
         self.name = String(buffer: record.name.bytes)
         self.replicas = replicas
-        self.reads = count(properties.reads, standard: Int(report.reads))
-        self.writes = count(properties.writes, standard: Int(report.writes))
+        let standard = report.standardQuorums(of: record.name.bytes)
+        self.reads = count(properties.reads, standard: standard.reads)
+        self.writes = count(properties.writes, standard: standard.writes)
         self.primaryReads = count(properties.primaryReads, standard: 0)
         self.primaryWrites = count(properties.primaryWrites, standard: 0)
         self.conflicts = (properties.siblings ?? .standard(of: record.name.bytes)) == .lastWriteWins ? .lww : .siblings
@@ -76,13 +77,6 @@ public struct Bucket: Hashable, Sendable {
 extension Bucket {
     /// Whether the bucket is configured to be strict, even if its strict guarantee is not in force yet.
     package var isConfiguredStrict: Bool { self.isStrict || self.guarantee?.isWaiting ?? false }
-
-    /// Whether the strict guarantee covers a write with this W and PW.
-    package func isStrict(writes: QuorumSize, primaryWrites: QuorumSize) -> Bool {
-        let all = writes.resolved(replicas: self.replicas) ?? self.writes
-        let primaries = primaryWrites.resolved(replicas: self.replicas)
-        return self.isStrict && max(all, primaries ?? 0) * 2 > self.replicas
-    }
 }
 
 extension QuorumSize {

@@ -162,7 +162,7 @@ public final class GyreClient: Sendable {
         let time = self.time(options.timeout)
         let quorums = WriteQuorums(reads: options.reads, writes: options.writes)
         let (seen, readBelowQuorum) = try await self.seen(
-            options.mode, of: name, quorums, primaryWrites: options.primaryWrites, isDelete: false, within: time)
+            options.mode, of: name, quorums, isDelete: false, within: time)
         let metadata = try Self.metadata(options.contentType, options.metadata)
         var request = PutRequest(
             id: self.requests.next(), name: name, seen: seen, value: value, metadata: metadata,
@@ -216,7 +216,7 @@ public final class GyreClient: Sendable {
         let time = self.time(options.timeout)
         let quorums = WriteQuorums(reads: options.reads, writes: options.writes)
         let (seen, readBelowQuorum) = try await self.seen(
-            options.mode, of: name, quorums, primaryWrites: options.primaryWrites, isDelete: true, within: time)
+            options.mode, of: name, quorums, isDelete: true, within: time)
         let request = DeleteRequest(
             id: self.requests.next(), name: name, seen: seen, writes: options.writes.size,
             primaryWrites: options.primaryWrites.size
@@ -291,7 +291,7 @@ public final class GyreClient: Sendable {
     }
 
     private func seen(
-        _ mode: WriteMode, of name: ObjectName, _ quorums: WriteQuorums, primaryWrites: ReplicaCount, isDelete: Bool,
+        _ mode: WriteMode, of name: ObjectName, _ quorums: WriteQuorums, isDelete: Bool,
         within time: CallTime
     ) async throws(GyreError) -> (seen: Seen, readBelowQuorum: Bool) {
         switch mode {
@@ -309,8 +309,7 @@ public final class GyreClient: Sendable {
             let mustReplaceAll = isDelete || versions.contains { $0.collectionKind != nil }
             guard mustReplaceAll, !read.readBelowQuorum else { return (.given(context), read.readBelowQuorum) }
             let bucket = try await self.bucket(of: name, within: time)
-            let isStrict = bucket.isStrict(writes: quorums.writes.size, primaryWrites: primaryWrites.size)
-            return (isStrict ? .overwrite : .given(context), false)
+            return (bucket.isStrict ? .overwrite : .given(context), false)
         }
     }
 

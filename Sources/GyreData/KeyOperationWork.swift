@@ -46,14 +46,7 @@ private final class KeyOperationWork: Work, RequestSender {
     ) {
         self.request = request
         self.store = executor.store
-        let majority = executor.store.majority
-        func asksMajority(_ all: QuorumSize, primaries: QuorumSize) -> Bool {
-            all.isAtLeast(majority) || primaries != .standard && primaries != .matching && primaries.isAtLeast(majority)
-        }
-        let asksMajorities =
-            asksMajority(request.reads, primaries: request.primaryReads)
-            && asksMajority(request.writes, primaries: request.primaryWrites)
-        self.takesLock = request.takesLock || asksMajorities && executor.store.usesBallots(in: request.name.bucket)
+        self.takesLock = request.takesLock || executor.store.usesBallots(in: request.name.bucket)
         self.deadline = executor.store.instant.advanced(by: timeout)
         self.trace = trace
         self.reply = reply
@@ -151,17 +144,6 @@ private final class KeyOperationWork: Work, RequestSender {
         case .partial: .timeout
         case .tooLarge: .tooLarge(limit: UInt64(Collection.bytesMax))
         case .notRun, .lockLost, .busy, .notAtomic, .abandoned: .overloaded
-        }
-    }
-}
-
-extension QuorumSize {
-    /// Whether this quorum is at least a majority in a strict bucket, where the default quorums are majorities.
-    fileprivate func isAtLeast(_ majority: Int) -> Bool {
-        switch self {
-        case .standard, .quorum, .all, .matching: true
-        case .one: majority == 1
-        case .count(let count): count >= majority
         }
     }
 }

@@ -125,6 +125,15 @@ package enum BucketChange: Hashable, Sendable {
 
 /// The records of some buckets, and the defaults for properties that are not set.
 package struct BucketReport: Hashable, Sendable {
+    /// The R and W that a bucket has unless its properties set them.
+    package func standardQuorums(of bucket: ByteBuffer) -> (reads: Int, writes: Int) {
+        let replicas = Int(self.replicas)
+        return (
+            reads: QuorumSize.standard(Int(self.reads), in: bucket, replicas: replicas),
+            writes: QuorumSize.standard(Int(self.writes), in: bucket, replicas: replicas)
+        )
+    }
+
     /// N, the same for all buckets.
     package var replicas: UInt8
     /// The answering node's default R, for buckets that do not set one.

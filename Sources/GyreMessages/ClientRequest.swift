@@ -136,6 +136,9 @@ package struct GetRequest: Hashable, Sendable {
     package var lock: RequestID?
     /// Whether to wait if another request has the lock. Otherwise the get fails with `exists`. Never sent on the wire.
     package var waitsForLock = true
+    /// Whether the lock is for a conditional write, which needs a majority of the owners in every bucket. Never sent on
+    /// the wire.
+    package var isForCondition = false
     /// The position up to which the reader already has the key's journal. The response contains the entries after it,
     /// or the whole journal. Nil if the reader does not support journals.
     package var journal: JournalMark?

@@ -283,7 +283,6 @@ package struct Node: ~Copyable {
         case .batch(let node, let messages): self.onPeer(node, messages, random: &random)
         case .link(let input): self.onLink(input, random: &random)
         case .storage(let reply): self.onStorageUnlessHeld(reply)
-        case .staged(let reply): self.onStaged(reply)
         case .room(let room):
             self.disk.room = room
             let isFull = room.refusesPuts(already: self.disk.isFull)

@@ -50,9 +50,6 @@ package enum NodeInput: Sendable {
     indirect case link(LinkInput)
     /// The reply to a storage request.
     case storage(StorageReply)
-    /// An advance copy of the reply to an update that is not synced yet. The shell may send it only if the node will
-    /// use a new author ID after an unclean shutdown.
-    case staged(StorageReply)
     /// The free space on the disk. The shell should send it about once a second.
     case room(DiskRoom)
     /// A timer tick. The shell should send it about every `NodeOptions.tickInterval`.
@@ -144,8 +141,8 @@ package enum NodeEvent: Hashable, Sendable {
     case clocksDisagree(Bool)
     /// The `strict-redis` setting has changed, or differs from the option that the node was started with.
     case strictRedis(isOn: Bool, overridesOption: Bool)
-    /// This node has turned `strict-redis` on, so that this large collection stays writable when the cluster grows.
-    case keptStrict(ObjectName)
+    /// An upgrade has removed `sloppy=on` from this database or, if it is nil, has turned `strict-redis` on.
+    case keptStrict(BucketName?)
     /// The cluster's access mode has changed.
     case accessMode(AccessMode)
     /// A user's permissions or credentials have changed, so the user's connections must be checked again.

@@ -77,6 +77,9 @@ package struct NodeOptions: Sendable {
     package var healTimeout = TimeSpan.seconds(2)
     /// Whether fallback nodes replace unreachable owners (sloppy quorum, Dynamo §4.6).
     package var isSloppy = true
+    /// Whether a client's write below a majority is refused in a strict bucket. The simulator turns this off to stand for
+    /// a node that has not learned yet that the bucket is strict.
+    package var refusesWeakWrites = true
     /// The `--strict-redis` option; nil if it is not set. It applies only until the cluster has stored a choice.
     package var isRedisStrict: Bool?
     /// The maximum number of writes that still wait for replicas after their client was answered. Above it, a write

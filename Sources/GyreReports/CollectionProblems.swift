@@ -16,7 +16,7 @@ extension StatusSummary {
         ]
     }
 
-    /// Returns warnings about large collections that are read-only, or will become so when another node joins.
+    /// Returns warnings about large collections that are read-only.
     static func readOnlyCollections(_ reports: [StatusReport]) -> [String] {
         LargeCollectionState.allCases.filter { $0.isReported(in: reports) }.compactMap(\.problem)
     }
@@ -32,9 +32,6 @@ extension LargeCollectionState {
         let change = "find the bucket with 'gyre top', then run 'gyre bucket set BUCKET"
         switch self {
         case .needsStrictRedis: return nil
-        case .readOnlyAfterJoin:
-            return "\(Self.subject) will become read-only when the cluster has more nodes than replicas, because its "
-                + "bucket has sloppy=on: \(change) sloppy=off'"
         case .linked:
             return "\(readOnly) the cluster is linked to another region: run 'gyre region remove REGION', or find the "
                 + "key with 'gyre top' and delete it"

@@ -133,7 +133,7 @@ package struct StatusSummary: Sendable {
         self.rebuild = RebuildSummary(status, change)
         self.clusterProblems =
             Self.problems(self.rows, status, damage) + self.rebuild.problems + Self.blocked(self.rows, status, change)
-            + regions.problems + self.strictness.problems
+            + regions.problems
     }
 
     /// The state of a member as one word, according to one node's record of it.
@@ -195,7 +195,7 @@ package struct StatusSummary: Sendable {
         problems += Self.scantDisks(rows)
         problems += Self.largeCollections(rows)
         problems += Self.readOnlyCollections(status.reports)
-        problems += Self.endingCertificates(rows)
+        problems += Self.endingCertificates(rows) + Self.ignoredDefaultUser(rows)
         problems += Self.nodesCatchingUp(rows)
         problems += Self.waitingHints(rows, status.reports)
         if !status.agreesOnRing { problems.append("the nodes do not agree on the ring") }

@@ -1,23 +1,20 @@
 import GyreBase
 package import GyreClient
-import GyreInquiries
 import GyreMembership
-package import GyreMessages
+import GyreMessages
 
 /// The state of strict mode, as `gyre status` and `gyre strict-redis` show it. A guarantee counts as in force only if
 /// every responding node reports it.
 package struct StrictnessSummary: Sendable {
     /// The names of the nodes that report `strict-redis` as on.
     package let nodesOn: [String]
-    /// The names of the nodes that report it as off, or whose version does not support it.
+    /// The names of the nodes that report it as off.
     package let nodesOff: [String]
     /// The names of the members that did not respond.
     package let nodesSilent: [String]
     /// A note that names a missing guarantee and how to enable it, or explains why `strict-redis` must stay on. Nil if
     /// neither applies.
     package let note: String?
-    /// One sentence for each node whose default R or W is too small for `strict-redis` to take effect.
-    package let problems: [String]
 
     private let inForce: StrictnessFigures.Count
     private let waiting: StrictnessFigures.Count
@@ -35,12 +32,8 @@ package struct StrictnessSummary: Sendable {
         self.nodesOn = nodes.filter(\.figures.isRedisStrict).map(\.name)
         self.nodesOff = nodes.filter { !$0.figures.isRedisStrict }.map(\.name)
         self.nodesSilent = silent
-        let notes = [Self.note(status.reports), Self.propertiesNote(all)].compactMap { $0 }
+        let notes = [Self.settingNote(status.reports), Self.propertiesNote(all)].compactMap { $0 }
         self.note = notes.isEmpty ? nil : notes.joined(separator: " ")
-        self.problems = nodes.filter { $0.figures.weakenedByOptions > 0 }.map { node in
-            "strict-redis is on, but Redis databases are not strict, because the default R or W of \(node.name) is "
-                + "below a majority: restart it without --r and --w, or run 'gyre strict-redis off'"
-        }
 
         var inForce = StrictnessFigures().inForce
         inForce.databases = all.map(\.inForce.databases).min() ?? 0
@@ -63,19 +56,16 @@ package struct StrictnessSummary: Sendable {
             + "\(countText(Int(clamping: count), "Redis database")). To see them, run 'gyre bucket list'."
     }
 
-    private static func note(_ reports: [StatusReport]) -> String? {
-        for report in reports where StrictnessFigures(report)?.exceedsReplicas == true {
-            if let note = Self.note(report, replicas: Int(report.replicas)) { return note }
+    private static func settingNote(_ reports: [StatusReport]) -> String? {
+        let figures = reports.compactMap(StrictnessFigures.init)
+        if figures.contains(where: { !$0.isRedisStrict && $0.inForce.databases &+ $0.waiting.databases == 0 }) {
+            return "strict-redis is off, so the Redis databases are in available mode: while nodes are down or "
+                + "partitioned, reads can be stale, acknowledged updates can be lost, and a lock can have two holders. "
+                + "To make them strict, run 'gyre strict-redis on'."
         }
         guard LargeCollectionState.needsStrictRedis.isReported(in: reports) else { return nil }
         return "strict-redis is on and cannot be turned off, because \(LargeCollectionState.subject) is writable only "
             + "in a strict database."
-    }
-
-    /// Returns a warning that Redis databases are not strict in a cluster with more than `replicas` nodes. Returns nil
-    /// if `strict-redis` would not change any Redis database.
-    package static func note(_ report: StatusReport, replicas: Int) -> String? {
-        StrictnessFigures(report)?.note(replicas: replicas)
     }
 
     /// Whether all nodes that answered have `strict-redis` on.
@@ -127,13 +117,11 @@ extension JSONText {
 }
 
 extension GyreClient {
-    /// Returns the note about strict mode for a planned cluster of `owners` nodes with N = `replicas`, or nil if none
-    /// applies.
-    package func strictnessNote(owners: Int, replicas: Int) async throws(GyreError) -> String? {
-        guard owners > replicas else { return nil }
+    /// The cluster's note about strict mode, if there is one.
+    package func strictnessNote() async throws(GyreError) -> String? {
         guard case .status(let report) = try await self.call(.admin(.status)) else {
             throw GyreError(.unexpectedResponse)
         }
-        return StrictnessSummary.note(report, replicas: replicas)
+        return StrictnessSummary(ClusterStatus(reports: [report])).note
     }
 }

@@ -141,7 +141,6 @@ package final class GyreServer: Sendable {
                     }
                     return unseen.left > 0
                 },
-                onStaged: { replies in inbox.submit { for reply in replies { shell.value?.deliver(.staged(reply)) } } },
                 onAlarm: { alarm in started.futureResult.whenSuccess { shell.value?.onAlarm(alarm) } },
                 onReplies: { replies in inbox.submit { shell.value?.onStorage(replies) } },
                 onFailure: { failure in inbox.submit { shell.value?.onStorageFailure(failure) } })

@@ -25,7 +25,6 @@ extension NodeShell {
             self.log.info("ring changed", metadata: ["hash": "\(hexadecimal(hash))", "members": "\(members)"])
             self.noteReplicas()
             self.noteMembers()
-            self.logStrictnessAfterJoin()
         case .corruptRecord(let token):
             self.log.warning("found a corrupt record; fetching it from other replicas", metadata: ["token": "\(token)"])
         case .health(let health): self.onHealthChange(health)
@@ -113,25 +112,10 @@ extension NodeShell {
         self.log.warning("\(state), which overrides --strict-redis \(option) of node \(self.name); \(advice)")
     }
 
-    private func logKeptStrict(for name: ObjectName) {
-        let subject = "a collection in \(String(buffer: name.bucket)) has exceeded \(Collection.bytesMax >> 20) MiB"
-        self.log.notice(
-            "turned strict-redis on, because \(subject) and would otherwise become read-only when a node joins",
-            metadata: ["token": "\(name.token)"])
-    }
-
-    /// When this node enters the ring, logs the advice about `strict-redis` that `gyre join` prints. A node usually
-    /// joins without that command.
-    private func logStrictnessAfterJoin() {
-        let owners = self.node.ring.members
-        let isOwner = owners.contains { $0.node == self.identity.node }
-        let hasJoined = isOwner && self.wasOutsideRing
-        self.wasOutsideRing = !isOwner && !owners.isEmpty
-        let replicas = self.node.quorum.replicas
-        guard hasJoined, owners.count > replicas, let note = self.strictnessFigures().note(replicas: replicas) else {
-            return
-        }
-        self.log.notice("\(note)")
+    private func logKeptStrict(for database: BucketName?) {
+        let change = database.map { "removed sloppy=on from \(String(buffer: $0.bytes))" } ?? "turned strict-redis on"
+        let reason = "the upgrade would otherwise end strict mode in this cluster of at most N nodes"
+        self.log.warning("\(change), because \(reason); to use available mode, repeat the setting after the upgrade")
     }
 
     /// The log fields of a slow request, extended with the names of its owners.

@@ -87,8 +87,6 @@ final class NodeShell {
     /// Nodes of other clusters or regions that were dialed this second. Dialing them back would loop forever.
     var foreignNodes: Set<NodeID> = []
     var seedNames = SeedNames()
-    /// Whether the last ring had owners, and this node was not one of them.
-    var wasOutsideRing = false
     /// Why the last dial of an address failed.
     var dialFaults: [PeerAddress: LinkFault] = [:]
     private var dirtyCallers: [Caller] = []
@@ -278,7 +276,6 @@ final class NodeShell {
 
     func commitsAtomically(_ names: [ObjectName]) -> Bool { self.node.commitsAtomically(names) }
     func usesBallots(in bucket: ByteBuffer) -> Bool { self.node.usesBallots(in: bucket) }
-    func strictnessFigures() -> StrictnessFigures { self.node.strictnessFigures() }
     func mergesByRules(_ name: ObjectName) -> Bool { self.node.mergesByRules(in: name.bucket) }
 
     /// Steps the node with `input` and performs the effects. If an effect calls this, the input is queued.

@@ -35,20 +35,6 @@ import Testing
         }
     }
 
-    @Test func copiesThatLeftDuringTheOwnSyncCountOnlyBehindIt() throws {
-        let cluster = try TestCluster(count: 3)
-        cluster.nodes[0].diskStuck = true
-        cluster.ask(0, try cluster.put("v", "k", seen: .overwrite))
-        let update = try #require(cluster.nodes[0].pending.last)
-        var trial = cluster.nodes[0].disk
-        cluster.deliver(0, .staged(trial.answer(update)))
-        #expect(try cluster.nodes.map { $0.disk.siblings(try cluster.name("k")) != nil } == [false, true, true])
-        #expect(cluster.latestAnswer(0) == nil)
-        (cluster.sent, cluster.nodes[0].diskStuck) = ([], false)
-        cluster.flush(0)
-        if case .stored = cluster.latestAnswer(0) { #expect(cluster.sent.isEmpty) } else { Issue.record("not stored") }
-    }
-
     private func owners(_ cluster: TestCluster) throws -> [Int] {
         guard case .location(let place) = cluster.ask(0, .admin(.locate(try cluster.name("k")))) else { return [] }
         return place.owners.compactMap { cluster.ids.firstIndex(of: $0) }

@@ -14,8 +14,7 @@ import Testing
     @Test(arguments: [1, 3, 5])
     func anEmptyClusterIsInForceAtOnceWithoutARepair(nodes: Int) throws {
         let cluster = try TestCluster(
-            count: nodes, replicas: min(nodes, 3), reads: min(nodes, 2), writes: min(nodes, 2),
-            isRedisStrict: nodes > 3 ? true : nil)
+            count: nodes, replicas: min(nodes, 3), reads: min(nodes, 2), writes: min(nodes, 2))
         for _ in 0..<200 {
             cluster.advance(.milliseconds(10))
             #expect(cluster.nodes.allSatisfy { $0.node.switchRepairCounts == nil })
@@ -31,11 +30,10 @@ import Testing
     }
 
     @Test func theSettingChangesOnlyTheDefaultOfRedisDatabasesAndListSegments() throws {
-        let cluster = try TestCluster(count: 5)
+        let cluster = try TestCluster(count: 5, isRedisStrict: false)
         cluster.advance(.seconds(1))
         #expect(try cluster.guarantees(of: "redis") == [.hasFallbacks])
         try cluster.set([.sloppy(true)], of: "redis:2")
-        #expect(cluster.nodes[3].node.strictnessFigures().sloppyByDefault == 15)
 
         #expect(cluster.setStrictRedis(true) == .inquired(ByteBuffer()))
         for (bucket, isSloppy) in [("redis", false), ("gyre:list-segments", false), ("redis:2", true), ("carts", true)]
@@ -46,12 +44,12 @@ import Testing
         cluster.advance(.seconds(1))
         #expect(try cluster.guarantees(of: "redis") == [.inForce])
         #expect(try cluster.guarantees(of: "redis:2") == [.hasFallbacks])
-        #expect(cluster.nodes[3].node.strictnessFigures().sloppyByDefault == 0)
+        #expect(cluster.nodes[3].node.strictnessFigures().weakenedByProperties == 1)
     }
 
     @Test(arguments: [false, true])
-    func aNodeWithTheOptionUsesNoFallbacksForItsFirstRequest(hasOption: Bool) throws {
-        let cluster = try TestCluster(count: 5, isRedisStrict: hasOption ? true : nil)
+    func onlyANodeWithTheOptionOffUsesFallbacksForItsFirstRequest(isOff: Bool) throws {
+        let cluster = try TestCluster(count: 5, isRedisStrict: isOff ? false : nil)
         let name = try ObjectName(bucket: ByteBuffer(string: "redis"), key: ByteBuffer(string: "k"))
         let owners = cluster.owners(of: name)
         cluster.disconnect(owners[1])
@@ -61,11 +59,11 @@ import Testing
         cluster.advance(.seconds(2))
         let answer = try #require(cluster.latestAnswer(owners[0]))
         let isStored = if case .stored = answer { true } else { false }
-        #expect(isStored == !hasOption, "\(answer)")
+        #expect(isStored == isOff, "\(answer)")
         let hasFallback = cluster.nodes.contains { node in
             owners.contains { node.disk.hint(name, for: cluster.ids[$0]) != nil }
         }
-        #expect(hasFallback == !hasOption)
+        #expect(hasFallback == isOff)
     }
 
     @Test func aRestartWithTheOptionDoesNotUndoTheCommand() throws {
@@ -88,7 +86,7 @@ import Testing
     }
 
     @Test func theCommandIsAnsweredOnlyWhenTheDiskHasTheSetting() throws {
-        let cluster = try TestCluster(count: 5)
+        let cluster = try TestCluster(count: 5, isRedisStrict: false)
         cluster.advance(.seconds(1))
         cluster.nodes[0].diskStuck = true
         #expect(cluster.setStrictRedis(true) == nil)
@@ -98,7 +96,7 @@ import Testing
     }
 
     @Test func aLostAnnouncementIsMadeUpForByGossip() throws {
-        let cluster = try TestCluster(count: 5)
+        let cluster = try TestCluster(count: 5, isRedisStrict: false)
         cluster.advance(.seconds(1))
         cluster.setStrictRedis(true)
         cluster.advance(.seconds(1))
@@ -111,7 +109,7 @@ import Testing
     }
 
     @Test func recordsOfAnotherClusterAreDiscarded() throws {
-        let cluster = try TestCluster(count: 5)
+        let cluster = try TestCluster(count: 5, isRedisStrict: false)
         cluster.advance(.seconds(1))
         cluster.setStrictRedis(true)
         var recovered = RecoveredState()
@@ -127,7 +125,7 @@ import Testing
 
     @Test(arguments: [false, true])
     func theGuaranteeWaitsForAnAbsentNodeAndItsHints(hasRoomForHints: Bool) throws {
-        let cluster = try TestCluster(count: 5)
+        let cluster = try TestCluster(count: 5, isRedisStrict: false)
         for node in cluster.nodes where !hasRoomForHints { node.disk = TestDisk(hintBytesMax: 0) }
         cluster.advance(.seconds(1))
         cluster.disconnect(4)
@@ -146,10 +144,10 @@ import Testing
     /// The node restarts after that many ticks, so that each step of the switch is interrupted in one of the runs.
     @Test(arguments: [nil, 1, 2, 3, 4, 5, 6] as [Int?])
     func theRepairCopiesWritesThatOnlyOneOwnerHas(restartAfter: Int?) throws {
-        let source = try TestCluster(count: 5)
+        let source = try TestCluster(count: 5, isRedisStrict: false)
         source.advance(.seconds(1))
         try source.writeKeys(Self.keys)
-        let cluster = try TestCluster(count: 5)
+        let cluster = try TestCluster(count: 5, isRedisStrict: false)
         cluster.advance(.seconds(1))
         for (number, key) in Self.keys.enumerated() {
             let name = try cluster.redisName(key)
@@ -174,7 +172,7 @@ import Testing
     @Test(arguments: [BucketChange.sloppy(true), .reads(.one), .writes(.one), .siblings(.showAll)])
     func aBriefSwitchBackEndsTheGuarantee(change: BucketChange) throws {
         let strict: [BucketChange] = [.siblings(.lastWriteWins), .sloppy(false), .reads(.standard), .writes(.standard)]
-        let cluster = try TestCluster(count: 5)
+        let cluster = try TestCluster(count: 5, isRedisStrict: false)
         try cluster.set(strict, of: "locks")
         cluster.advance(.seconds(1))
         #expect(try cluster.guarantees(of: "locks") == [.inForce])
@@ -185,6 +183,45 @@ import Testing
         #expect(try cluster.guarantees(of: "locks") == [.awaitsNodes])
         cluster.advance(.seconds(1))
         #expect(try cluster.guarantees(of: "locks") == [.inForce])
+    }
+
+    @Test func theOptionsOfNodesDoNotWeakenADatabase() throws {
+        let cluster = try TestCluster(count: 5, reads: 1, writes: 1)
+        cluster.advance(.seconds(1))
+        #expect(try cluster.guarantees(of: "redis") == [.inForce])
+        try cluster.set([.writes(.one)], of: "redis:1")
+        #expect(try cluster.guarantees(of: "redis:1") == [.hasSmallQuorum])
+    }
+
+    @Test func aWriteBelowAMajorityIsRefusedInAStrictBucket() throws {
+        let cluster = try TestCluster(count: 5)
+        cluster.advance(.seconds(1))
+        let name = try cluster.redisName("k")
+        let put = PutRequest(
+            id: RequestID(client: 9, sequence: 1), name: name, seen: .blind, value: ByteBuffer(), writes: .one)
+        let refusal = Failure.badRequest("the bucket is strict, so W must be at least 2; nothing was changed")
+        for node in cluster.nodes.indices { #expect(cluster.ask(node, .put(put)) == .failed(refusal)) }
+        #expect(try cluster.missingReplicas(["k"]) == 3)
+    }
+
+    @Test func aSmallClusterIsStrictUntilItsUpgradeIsComplete() throws {
+        let cluster = try TestCluster(count: 3, old: 2, isRedisStrict: false)
+        cluster.advance(.seconds(1))
+        #expect(cluster.nodes.allSatisfy { $0.node.isRedisStrict })
+        #expect(try cluster.guarantees(of: "redis") == [.inForce])
+        let database = try BucketName(ByteBuffer(string: "redis"))
+        for answer in [cluster.setStrictRedis(false), cluster.ask(0, .admin(.bucketSet(database, [.sloppy(true)])))] {
+            #expect("\(String(describing: answer))".contains("strict until its upgrade is complete"))
+        }
+    }
+
+    @Test func offMeansAvailableModeInASmallClusterToo() throws {
+        let cluster = try TestCluster(count: 3)
+        cluster.advance(.seconds(1))
+        cluster.setStrictRedis(false)
+        try cluster.restart(1)
+        cluster.advance(.seconds(1))
+        #expect(try cluster.guarantees(of: "redis") == [.hasFallbacks])
     }
 
     @Test func theGuaranteeHoldsWhileANodeIsAbsent() throws {

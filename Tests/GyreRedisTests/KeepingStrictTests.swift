@@ -11,7 +11,7 @@ struct KeepingStrictTests {
     private static let limits = CollectionLimits(largeAboveBytes: 2_000, bytesMax: 80_000)
 
     private func cluster(nodes: Int = 3) throws -> RedisCluster {
-        try RedisCluster(nodes: nodes, spares: 1, isStrict: nodes > 3, limits: Self.limits)
+        try RedisCluster(nodes: nodes, spares: 1, isStrict: true, limits: Self.limits)
     }
 
     private func fill(count: Int = 100) -> String {
@@ -52,26 +52,6 @@ struct KeepingStrictTests {
         try cluster.wait(.seconds(60)) { cluster.isSettled }
         try #require(cluster.isSettled)
         try self.expectWritable(in: cluster)
-    }
-
-    /// The nodes find the collection on their disks, as after an upgrade.
-    @Test func aCollectionThatIsAlreadyStoredKeepsItsDatabaseStrict() throws {
-        let cluster = try self.cluster()
-        try self.set(.sloppy(true), in: cluster)
-        try converse(self.fill(), in: cluster)
-        try cluster.restart()
-        try cluster.wait(.seconds(10))
-        #expect(cluster.largeCollectionStates == [.readOnlyAfterJoin] && !cluster.isRedisStrict)
-        try self.set(.sloppy(nil), in: cluster)
-        try self.join(cluster)
-        try self.expectWritable(in: cluster)
-    }
-
-    @Test func anOrdinaryCollectionLeavesTheSettingOff() throws {
-        let cluster = try self.cluster()
-        try converse(self.fill(count: 50), in: cluster)
-        try self.join(cluster)
-        #expect(!cluster.isRedisStrict && cluster.largeCollectionStates.isEmpty)
     }
 
     @Test func eachCauseOfAReadOnlyCollectionIsReported() throws {

@@ -40,18 +40,14 @@ struct UnsyncedTests {
         return path
     }
 
-    @Test func whoSendsEarlyGetsANewNameOnlyAfterACrash() throws {
-        try FileManager.default.createDirectory(atPath: self.directory.path, withIntermediateDirectories: true)
-        var options = LevelDBOptions()
-        options.sendsEarly = true
+    @Test func aFailedStartAfterACrashDoesNotKeepTheEpochOfTheChangeLog() throws {
         let crashed = try {
-            var writer = try self.put(3, LevelDBEngine(path: self.store, owner: Store.owner, options: options))
-            let copy = try self.copy("crashed")
-            try writer.end()
-            return copy
+            var writer = try self.put(1, self.open(.none))
+            var replies: [StorageReply] = []
+            _ = try writer.commit([.changes(StorageTag(rawValue: 9), .turn(epoch: 5))], from: 0, into: &replies)
+            return try self.copy("crashed")
         }()
-        #expect(try self.open(.always, at: crashed).recovered.author != nil)
-        #expect(try self.open(.always).recovered.author == nil)
+        for _ in 0..<2 { #expect(try self.open(.always, at: crashed).recovered.changes.epoch == 0) }
     }
 
     @Test(arguments: [Durability.interval, .none])

@@ -8,7 +8,7 @@ enum BucketDocument {
     /// Returns a bucket's properties as `{"props":{…}}`.
     static func text(_ record: BucketRecord, _ report: BucketReport) -> JSONText {
         let properties = record.properties
-        func size(_ size: QuorumSize, _ standard: UInt8) -> JSONText {
+        func size(_ size: QuorumSize, _ standard: Int) -> JSONText {
             switch size {
             case .standard, .matching: .unsigned(UInt64(standard))
             case .one: .text("one")
@@ -19,6 +19,7 @@ enum BucketDocument {
         }
         let seconds = properties.timeToLiveMilliseconds.map { JSONText.number(Double($0) / 1_000) } ?? .null
         let strictness = report.strictness(of: record.name)
+        let standard = report.standardQuorums(of: record.name.bytes)
         let home = properties.home.map { [("home", JSONText.text($0.region))] } ?? []
         return .object([
             (
@@ -27,8 +28,8 @@ enum BucketDocument {
                     [
                         ("name", .text(String(buffer: record.name.bytes))),
                         ("n_val", .unsigned(UInt64(report.replicas))),
-                        ("r", size(properties.reads, report.reads)), ("w", size(properties.writes, report.writes)),
-                        ("dw", size(properties.writes, report.writes)), ("pr", size(properties.primaryReads, 0)),
+                        ("r", size(properties.reads, standard.reads)), ("w", size(properties.writes, standard.writes)),
+                        ("dw", size(properties.writes, standard.writes)), ("pr", size(properties.primaryReads, 0)),
                         ("pw", size(properties.primaryWrites, 0)), ("allow_mult", .bool(!record.showsLatestOnly)),
                         ("last_write_wins", .bool(record.showsLatestOnly)), ("ttl_s", seconds),
                         ("sloppy", .bool(strictness?.isSloppy ?? properties.allowsFallbacks)),

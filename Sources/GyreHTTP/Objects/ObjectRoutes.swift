@@ -76,8 +76,7 @@ struct ObjectRoutes: Sendable {
             timeToLiveMilliseconds: ttl?.timeToLiveMilliseconds, writes: request.writes,
             primaryWrites: request.primaryWrites)
         let conditions = request.conditions
-        let isStrict = bucket?.isStrict(writes: request.writes, primaryWrites: request.primaryWrites) ?? false
-        let showsOwnWrite = request.returnsBody && isStrict
+        let showsOwnWrite = request.returnsBody && bucket?.isStrict == true
         // Let the node check `If-None-Match: *`, unless the request overrides the bucket's R or PR or needs a lock.
         put.ifAbsent =
             conditions.areOnlyAbsence && !showsOwnWrite && request.reads == .standard
@@ -182,8 +181,9 @@ struct ObjectRoutes: Sendable {
     private func look(
         _ request: ObjectRequest, _ reads: QuorumSize, lock: RequestID? = nil, headOnly: Bool = false
     ) async throws(Refusal) -> ClientResponse {
-        let get = GetRequest(
+        var get = GetRequest(
             name: request.name, reads: reads, primaryReads: request.primaryReads, headOnly: headOnly, lock: lock)
+        get.isForCondition = request.conditions.bindWrites
         return try await self.ask(.get(get), request.timeout)
     }
 

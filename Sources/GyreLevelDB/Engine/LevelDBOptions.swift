@@ -28,10 +28,8 @@ package struct LevelDBOptions: Sendable {
     private static let openFilesLimit = 50_000
 
     package var durability = Durability.always
-    /// Whether the results of updates are reported before they are synced.
-    package var sendsEarly = false
     /// Whether a crash can lose dots that other nodes have seen.
-    var mayForgetDots: Bool { self.durability != .always || self.sendsEarly }
+    var mayForgetDots: Bool { self.durability != .always }
     /// With `interval`, the longest time between a write and its sync.
     package var syncIntervalMilliseconds = 100
     /// Writes are sorted in memory up to this many bytes before they become a table.

@@ -52,8 +52,6 @@ package final class StorageThreads: Sendable {
     private let hasFailed = Atomic<Bool>(false)
     private let threads = Mutex<[pthread_t]>([])
     private let onReplies: @Sendable ([StorageReply]) -> Void
-    /// Receives the replies to updates before they are synced, if `LevelDBOptions.sendsEarly` is set.
-    private let onStaged: @Sendable ([StorageReply]) -> Void
     private let onFailure: @Sendable (StorageFailure) -> Void
     private let onAlarm: @Sendable (StoreAlarm) -> Void
 
@@ -77,7 +75,6 @@ package final class StorageThreads: Sendable {
     package init(
         _ engine: LevelDBEngine, in directory: DataDirectory? = nil,
         mayRead: @escaping @Sendable (Int) -> Bool = { _ in true },
-        onStaged: @escaping @Sendable ([StorageReply]) -> Void = { _ in },
         onAlarm: @escaping @Sendable (StoreAlarm) -> Void = { _ in },
         onReplies: @escaping @Sendable ([StorageReply]) -> Void,
         onFailure: @escaping @Sendable (StorageFailure) -> Void
@@ -85,7 +82,7 @@ package final class StorageThreads: Sendable {
         self.engine = engine
         self.directory = directory
         self.mayRead = mayRead
-        (self.onStaged, self.onReplies) = (onStaged, onReplies)
+        self.onReplies = onReplies
         self.onFailure = onFailure
         self.onAlarm = onAlarm
         let bodies: [(String, @Sendable () -> Void)] = [
@@ -210,10 +207,7 @@ package final class StorageThreads: Sendable {
             var replies: [StorageReply] = []
             replies.reserveCapacity(min(requests.count - start, self.engine.options.commitMax))
             let began = Mailbox.clock
-            start = try writer.commit(requests, from: start, into: &replies) { all in
-                let updates = all.filter { if case .updated = $0.outcome { true } else { false } }
-                if !updates.isEmpty { self.onStaged(updates) }
-            }
+            start = try writer.commit(requests, from: start, into: &replies)
             // All of these requests were postponed.
             if replies.isEmpty { continue }
             let ended = Mailbox.clock

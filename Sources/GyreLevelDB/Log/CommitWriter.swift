@@ -97,8 +97,7 @@ package struct CommitWriter: ~Copyable {
     /// A commit ends early at `commitMax` requests or `commitBytesMax` bytes. The result is the index at which the next
     /// commit continues. After an error, nothing may be acknowledged.
     package mutating func commit(
-        _ requests: [StorageRequest], from start: Int, into replies: inout [StorageReply],
-        beforeSync: ([StorageReply]) -> Void = { _ in }
+        _ requests: [StorageRequest], from start: Int, into replies: inout [StorageReply]
     ) throws(StorageFailure) -> Int {
         let (countsBefore, ceilingBefore) = (self.counts, self.ceiling)
         let (hintsBefore, logBefore) = (self.hints, self.changes.extent)
@@ -155,7 +154,6 @@ package struct CommitWriter: ~Copyable {
         // The node's documents and its reserved sequence numbers are always synced, because they change rarely and
         // other nodes rely on them.
         let isSynced = awaitsSync || self.mustSync || self.ceiling != ceilingBefore
-        if isSynced, self.engine.options.sendsEarly { beforeSync(replies) }
         try self.values.flush(isSynced: isSynced)
         try self.log.write(self.batch, isSynced: isSynced)
         self.mustSync = false

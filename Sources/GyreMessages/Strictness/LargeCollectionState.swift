@@ -1,10 +1,7 @@
 /// A state of a large collection that `gyre status` reports. The raw value is the name of a counter in the status report.
 package enum LargeCollectionState: String, CaseIterable, Sendable {
-    /// The collection is writable, and `strict-redis` must be on for its database to stay strict as the cluster grows.
+    /// The collection is writable, and `strict-redis` must be on for its database to stay strict.
     case needsStrictRedis = "large_collections_need_strict_redis"
-    /// The collection is writable now, but its database has `sloppy=on`. It becomes read-only once the cluster has more
-    /// than N nodes.
-    case readOnlyAfterJoin = "large_collections_read_only_after_join"
     /// The collection is read-only because the cluster is linked to another region.
     case linked = "large_collections_linked"
     /// The collection is read-only because `strict-redis` is off.

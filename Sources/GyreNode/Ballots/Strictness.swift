@@ -5,54 +5,30 @@ import GyreMessages
 import GyreRing
 package import NIOCore
 
-/// When a bucket uses ballots. A greater value is a stronger guarantee.
-enum BallotUse: Comparable {
-    case never
-    /// The bucket uses ballots until the cluster grows beyond N nodes.
-    case whileAllNodesAreOwners
-    case always
-}
-
 /// Which requests use ballots, and how they enter the protocol (docs/internals/strict-keys.md).
 extension Node {
     /// Whether this node runs the requests of a bucket by the protocol of strict keys.
-    package mutating func usesBallots(in bucket: ByteBuffer) -> Bool { self.ballotUse(in: bucket) != .never }
-
-    /// Returns the `BallotUse` of a bucket under its current settings.
-    mutating func ballotUse(in bucket: ByteBuffer) -> BallotUse {
+    package mutating func usesBallots(in bucket: ByteBuffer) -> Bool {
         let properties = self.buckets.table.properties(of: bucket)
-        return self.ballotUse(in: bucket, with: properties, isRedisStrict: self.strictness.isRedisStrict)
+        return self.usesBallots(in: bucket, with: properties, isRedisStrict: self.strictness.isRedisStrict)
     }
 
-    /// Returns the `BallotUse` that a bucket would have with these properties and this value of `strict-redis`.
-    mutating func ballotUse(in bucket: ByteBuffer, with properties: BucketProperties?, isRedisStrict: Bool) -> BallotUse
-    {
+    /// Whether a bucket would use ballots with these properties and this value of `strict-redis`.
+    mutating func usesBallots(in bucket: ByteBuffer, with properties: BucketProperties?, isRedisStrict: Bool) -> Bool {
         guard self.clusterID != nil, Self.showsOne(in: bucket, with: properties),
-            self.hasMajorityQuorums(with: properties)
-        else { return .never }
-        guard self.allowsFallbacks(in: bucket, with: properties, isRedisStrict: isRedisStrict) else { return .always }
-        return self.hasOnlyOwners && BucketName.isRedisDatabase(bucket) ? .whileAllNodesAreOwners : .never
+            self.quorum.forBucket(bucket).hasMajorities(with: properties)
+        else { return false }
+        return !self.allowsFallbacks(in: bucket, with: properties, isRedisStrict: isRedisStrict)
+            || self.isStrictUntilAdoption && BucketName.isRedisDatabase(bucket)
     }
 
-    /// Whether R and W are both majorities in a bucket with these properties.
-    mutating func hasMajorityQuorums(with properties: BucketProperties?) -> Bool {
-        Self.hasMajorityQuorums(with: properties, under: self.quorum)
-    }
-
-    static func hasMajorityQuorums(with properties: BucketProperties?, under quorum: Quorum) -> Bool {
-        let reads = quorum.sizes(
-            properties?.reads ?? .standard, properties?.primaryReads ?? .standard, standard: quorum.reads)
-        let writes = quorum.sizes(
-            properties?.writes ?? .standard, properties?.primaryWrites ?? .standard, standard: quorum.writes)
-        guard let reads, let writes else { return false }
-        return min(reads.all, writes.all) >= quorum.majority
-    }
-
-    /// Whether every node owns every key, so that none can be a fallback.
-    var hasOnlyOwners: Bool {
-        let quorums = self.quorums
-        return self.ring.members.count <= quorums.read.replicas
-            && (self.otherRing?.members.count ?? 0) <= quorums.other.replicas
+    /// Refuses a write that would break the guarantee on which the other clients of a strict bucket rely.
+    mutating func refusal(ofWeak write: WriteRequest, needed: Needed) -> Failure? {
+        let majority = self.quorum.majority
+        guard needed.ofRead < majority, self.options.refusesWeakWrites, self.usesBallots(in: write.name.bucket) else {
+            return nil
+        }
+        return .badRequest("the bucket is strict, so W must be at least \(majority); nothing was changed")
     }
 
     /// Whether a request with this R or W is linearizable.

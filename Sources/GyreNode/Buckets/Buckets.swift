@@ -59,6 +59,11 @@ extension Node {
         }
         for change in changes {
             if let reason = self.objection(to: change) { return .badRequest(reason) }
+            if change == .sloppy(true), BucketName.isRedisDatabase(name.bytes),
+                let reason = self.objectionToAvailableMode
+            {
+                return .badRequest(reason)
+            }
         }
         return self.exceededLimit(by: changes, to: name).map { .badRequest($0) }
     }

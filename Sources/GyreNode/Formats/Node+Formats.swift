@@ -16,7 +16,7 @@ extension Node {
     /// previous one.
     mutating func adoptCurrentFormatIfAllowed() {
         guard !self.hasAdoptedCurrent, self.membership.mayLeadAdoption, self.regionsReadCurrentFormat,
-            self.knowsAllOwners
+            self.knowsAllOwners, !self.mustKeepStrictness
         else { return }
         self.withMembership { membership, _, out in membership.adoptCurrentFormat(into: &out) }
     }

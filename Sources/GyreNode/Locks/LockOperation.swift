@@ -115,6 +115,8 @@ struct LockOperation {
     var generation: UInt64 = 0
     /// Whether fewer owners lock the key than the quorum requires, because all other owners were declared dead.
     var isLockedByFew = false
+    /// See `GetRequest.isForCondition`.
+    var isForCondition = false
     var path = Path.undecided
     /// The replicas that are read, and their answers.
     var replicas = LockedRead()

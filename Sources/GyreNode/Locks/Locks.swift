@@ -37,8 +37,9 @@ extension Node {
                 return true
             }
             guard case .put(let put) = write, put.ifAbsent || put.ifUnchanged else { return false }
-            self.beginLock(
-                put.id, GetRequest(name: put.name, headOnly: true), for: .write(put), target, timeout: timeout)
+            var get = GetRequest(name: put.name, headOnly: true)
+            get.isForCondition = true
+            self.beginLock(put.id, get, for: .write(put), target, timeout: timeout)
         case .list, .admin: return false
         }
         return true
@@ -65,6 +66,7 @@ extension Node {
                 deadline: deadline,
                 trace: self.traces.incoming))
         if case .strictGet = purpose { self.locks[index].readOptions = self.readOptions(for: get) }
+        self.locks[index].isForCondition = get.isForCondition
         self.locks[index].strict = self.strictLock(in: get.name.bucket, isFirm: isFirm)
         self.chooseOwners(index)
     }
@@ -80,7 +82,7 @@ extension Node {
         // N may have changed since the previous choice.
         let needs = self.neededToRead(
             in: self.locks[index].name.bucket, self.locks[index].reads, primaries: self.locks[index].primaryReads)
-        self.locks[index].needs = needs ?? (self.quorum.reads, 0)
+        self.locks[index].needs = needs ?? (self.quorum.majority, 0)
         var readers: [NodeID] = []
         readers.reserveCapacity(replicas.owners.count)
         var isLonely = true
@@ -124,7 +126,8 @@ extension Node {
         // Owners that were declared dead are left out. If they are in fact alive, their writes are merged later.
         let mayBeFew =
             !isStrict && !suffices && isLonely && !chosen.isEmpty
-            && (replicas.suffices(chosen, overlap: 0) || self.allowsFallbacks(in: self.locks[index].name.bucket))
+            && (replicas.suffices(chosen, overlap: 0)
+                || !self.locks[index].isForCondition && self.allowsFallbacks(in: self.locks[index].name.bucket))
         guard suffices || mayBeFew, self.chooseReaders(index, among: readers) else {
             if isLonely { return self.failLock(index, got: readers.count) }
             return self.lookAgainLater(index, for: replicas)

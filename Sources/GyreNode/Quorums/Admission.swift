@@ -73,7 +73,13 @@ extension Node {
             if failure == .overloaded { self.counters.overloaded += 1 }
             return self.answer(target, .failed(failure))
         }
-        guard let needs, !self.locksFirst(request, target, timeout: timeout) else { return }
+        guard let needs else { return }
+        if case .write(let write) = request, case .client = target,
+            let failure = self.refusal(ofWeak: write, needed: needs.all)
+        {
+            return self.answer(target, .failed(failure))
+        }
+        guard !self.locksFirst(request, target, timeout: timeout) else { return }
         let deadline = self.now.instant.advanced(by: min(max(timeout, .milliseconds(1)), self.options.timeoutMost))
         var route = Route(target: target, needed: needs.all, primariesNeeded: needs.primaries, deadline: deadline)
         switch request {

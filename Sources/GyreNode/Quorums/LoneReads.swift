@@ -9,7 +9,7 @@ package import NIOCore
 extension Node {
     /// Whether gets in `bucket` use R = 1 by default.
     package mutating func readsOne(in bucket: ByteBuffer) -> Bool {
-        let quorum = self.quorum
+        let quorum = self.quorum.forBucket(bucket)
         guard let properties = self.buckets.table.properties(of: bucket) else { return quorum.reads == 1 }
         return quorum.sizes(properties.reads, properties.primaryReads, standard: quorum.reads)?.all == 1
     }

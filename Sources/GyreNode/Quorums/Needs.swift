@@ -1,6 +1,6 @@
 import GyreBase
 import GyreMessages
-import NIOCore
+package import NIOCore
 
 /// The number of replicas that an operation needs in the read ring (the ring that serves reads) and in the other ring
 /// of a ring change. The two numbers differ only while N changes.
@@ -88,7 +88,7 @@ extension Node {
         in bucket: ByteBuffer, _ reads: QuorumSize, primaries: QuorumSize
     ) -> (all: Int, primaries: Int)? {
         let properties = self.buckets.table.properties(of: bucket)
-        let quorum = self.quorum
+        let quorum = self.quorum.forBucket(bucket)
         return quorum.sizes(
             reads.filled(by: properties?.reads), primaries.filled(by: properties?.primaryReads),
             standard: quorum.reads)
@@ -100,8 +100,9 @@ extension Node {
         guard wanted.all.fits(quorums), wanted.primaries.fits(quorums) else { return nil }
         let all = wanted.all.filled(by: bucket?.writes)
         let primaries = wanted.primaries.filled(by: bucket?.primaryWrites)
-        guard let first = quorums.read.sizes(all, primaries, standard: quorums.read.writes),
-            let second = quorums.other.sizes(all, primaries, standard: quorums.other.writes)
+        let standard = quorums.each { $0.forBucket(write.name.bucket).writes }
+        guard let first = quorums.read.sizes(all, primaries, standard: standard.ofRead),
+            let second = quorums.other.sizes(all, primaries, standard: standard.ofOther)
         else { return nil }
         return (Needed(first.all, second.all), Needed(first.primaries, second.primaries))
     }
@@ -116,15 +117,17 @@ extension Node {
     }
 
     /// The number of owners that a listing asks. `bucket` is nil for a listing of all buckets.
-    mutating func neededToList(_ bucket: ByteBuffer?) -> Int {
-        let (size, quorum) = (bucket.flatMap { self.buckets.table.properties(of: $0) }?.reads ?? .standard, self.quorum)
+    package mutating func neededToList(_ bucket: ByteBuffer?) -> Int {
+        guard let bucket else { return self.quorum.reads }
+        let size = self.buckets.table.properties(of: bucket)?.reads ?? .standard
+        let quorum = self.quorum.forBucket(bucket)
         return quorum.size(size, standard: quorum.reads) ?? quorum.reads
     }
 
     /// The default W of `bucket`.
     mutating func standardWrites(of bucket: ByteBuffer) -> Needed {
         let size = self.buckets.table.properties(of: bucket)?.writes ?? .standard
-        return self.quorums.each { $0.size(size, standard: $0.writes) ?? $0.writes }
+        return self.quorums.each { $0.size(size, standard: $0.forBucket(bucket).writes) ?? $0.writes }
     }
 
     /// N − W + 1: for any acknowledged write, a set of this many owners includes one that stores it.
@@ -143,6 +146,16 @@ extension Quorum {
         case .matching: return (all, all)
         case .one, .quorum, .all, .count: return self.size(primaries, standard: standard).map { (max(all, $0), $0) }
         }
+    }
+
+    /// Whether R and W are both majorities in a bucket with these properties.
+    func hasMajorities(with properties: BucketProperties?) -> Bool {
+        let reads = self.sizes(
+            properties?.reads ?? .standard, properties?.primaryReads ?? .standard, standard: self.reads)
+        let writes = self.sizes(
+            properties?.writes ?? .standard, properties?.primaryWrites ?? .standard, standard: self.writes)
+        guard let reads, let writes else { return false }
+        return min(reads.all, writes.all) >= self.majority
     }
 
     /// Resolves a quorum size. A count is capped at N, because a bucket's setting may date from a larger N, and a

@@ -99,9 +99,6 @@ struct PutOperation {
     /// When to check next for silent replicas. `hasPassedBy` is true once fallbacks have replaced some of them.
     var lookAt = Instant.distantFuture
     var hasPassedBy = false
-    /// The owners that were sent the record during the local sync, and those that acknowledged it before the sync
-    /// ended.
-    var early = (sent: SlotSet(), acked: SlotSet())
     var machine: PutMachine
     /// The ring generation in which the operation began.
     let generation: UInt64

@@ -7,7 +7,7 @@ import NIOCore
 
 /// Coordinates a put or delete: writes to the local disk, then to the other replicas, and then answers the client.
 ///
-/// Except in `onStaged`, a record is sent to other nodes only after it is durable on the local disk. A context entry
+/// A record is sent to other nodes only after it is durable on the local disk. A context entry
 /// `(n, c)` covers all dots of node n up to counter c. That is correct only if n never loses a dot that another node
 /// has seen (docs/internals/causality.md).
 extension Node {
@@ -118,20 +118,6 @@ extension Node {
             skipsClientLimits: put.skipsClientLimits, proposal: proposal, mayDelegate: mayDelegate)
     }
 
-    /// Sends the record to the other owners while the local disk syncs it. A journal tail is not sent early, because an
-    /// owner that is behind needs the rest of the journal from the local disk.
-    mutating func onStaged(_ reply: StorageReply) {
-        guard let index = self.puts.index(of: reply.tag.rawValue), case .updated(let record, _, _, _) = reply.outcome,
-            !Siblings.isTail(record)
-        else { return }
-        for place in self.puts[index].replicas.primaries where place != self.puts[index].localIndex {
-            let node = self.puts[index].replicas.node(at: place)
-            guard self.isReachable(node) else { continue }
-            self.puts[index].early.sent.insert(place)
-            self.sendCopy(index, record, to: node)
-        }
-    }
-
     /// Handles the local disk's reply to a coordinated write.
     mutating func onLocalWrite(_ tag: UInt64, _ outcome: StorageOutcome) {
         guard let index = self.puts.index(of: tag) else { return }
@@ -158,10 +144,8 @@ extension Node {
             let verdict = self.puts[index].machine.onAck(self.puts[index].localIndex)
             self.conclude(index, verdict)
             for place in self.puts[index].replicas.all where place != self.puts[index].localIndex {
-                if self.puts[index].early.acked.contains(place) {
-                    self.conclude(index, self.puts[index].machine.onAck(place))
-                } else if self.isReachable(self.puts[index].replicas.node(at: place)) {
-                    if !self.puts[index].early.sent.contains(place) { self.sendRecord(index, place) }
+                if self.isReachable(self.puts[index].replicas.node(at: place)) {
+                    self.sendRecord(index, place)
                 } else {
                     self.onPlaceFailed(index, place)
                 }
@@ -305,12 +289,7 @@ extension Node {
             if let lock = self.locks.index(of: tag) { return self.onConfirmed(lock, by: node, outcome) }
             return self.handoff.onDelivered(to: node, tag, outcome, &self)
         }
-        guard self.puts[index].stored != nil else {
-            // Acknowledgments count only once the local write has ended. An owner that refused is then asked again.
-            self.puts[index].early.sent.remove(place)
-            if outcome == .durable { self.puts[index].early.acked.insert(place) }
-            return
-        }
+        guard self.puts[index].stored != nil else { return }
         switch outcome {
         case .durable: self.conclude(index, self.puts[index].machine.onAck(place))
         case .superseded, .overwritten, .outbid, .uncounted:

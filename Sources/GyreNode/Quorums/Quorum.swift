@@ -1,4 +1,6 @@
+import GyreMessages
 import GyreRing
+import NIOCore
 
 /// An invalid combination of N, R and W.
 package enum QuorumError: Error, Equatable, Sendable {
@@ -62,6 +64,19 @@ package struct Quorum: Hashable, Sendable {
         self.reads = size(settings.reads, .reads)
         self.writes = size(settings.writes, .writes)
         self.given = settings.given
+    }
+
+    private init(_ settings: Quorum, in bucket: ByteBuffer) {
+        self.replicas = settings.replicas
+        self.reads = QuorumSize.standard(settings.reads, in: bucket, replicas: settings.replicas)
+        self.writes = QuorumSize.standard(settings.writes, in: bucket, replicas: settings.replicas)
+        self.given = settings.given
+    }
+
+    /// The R and W of a bucket without properties.
+    @inline(__always)
+    func forBucket(_ bucket: ByteBuffer) -> Quorum {
+        min(self.reads, self.writes) >= self.majority ? self : Quorum(self, in: bucket)
     }
 
     /// More than half of N.

@@ -6,10 +6,6 @@ package import NIOCore
 
 /// Keeps buckets that contain large collections strict, because such collections are read-only in other buckets
 /// (docs/internals/collections.md#large-collections).
-///
-/// The setting `strict-redis` is used instead of `sloppy=off` for three reasons. A joining node receives it before the
-/// ring, it cannot overwrite a concurrent change of the bucket's properties, and it also covers the segments of long
-/// lists.
 extension Node {
     /// The buckets that would be less strict after `request`. It must be refused if one of them has a large collection.
     package mutating func bucketsWeakened(by request: AdminRequest) -> [ByteBuffer] {
@@ -20,8 +16,8 @@ extension Node {
             var properties = self.buckets.staged.properties(of: name.bytes) ?? BucketProperties()
             for change in changes { properties.apply(change) }
             let isRedisStrict = self.isRedisStrict
-            let use = self.ballotUse(in: name.bytes, with: properties, isRedisStrict: isRedisStrict)
-            return use < self.ballotUse(in: name.bytes) ? [name.bytes] : []
+            let staysStrict = self.usesBallots(in: name.bytes, with: properties, isRedisStrict: isRedisStrict)
+            return self.usesBallots(in: name.bytes) && !staysStrict ? [name.bytes] : []
         case .inquire(let inquiry) where inquiry.topic == .strictRedisOff && self.isRedisStrict:
             return BucketName.redisDatabases.map(\.bytes).filter { self.dependsOnStrictRedis($0) }
         case .ring(.replicas(let count)): return self.bucketsLosingMajority(withReplicas: count)
@@ -35,7 +31,7 @@ extension Node {
         let names = BucketName.redisDatabases + self.buckets.table.records.map(\.name)
         return names.map(\.bytes).filter { bucket in
             let properties = self.buckets.table.properties(of: bucket)
-            return self.usesBallots(in: bucket) && !Self.hasMajorityQuorums(with: properties, under: quorum)
+            return self.usesBallots(in: bucket) && !quorum.forBucket(bucket).hasMajorities(with: properties)
         }
     }
 
@@ -55,19 +51,6 @@ extension Node {
             + "or shrink it below \(limit - limit / 4) MiB first, and find others with 'gyre top'"
     }
 
-    /// Turns `strict-redis` on if a database that is strict only because of the cluster's size has a large collection.
-    ///
-    /// This still applies while a node joins, so that a collection that became large just before the join is covered.
-    mutating func keepLargeCollectionsStrict() {
-        guard !self.isRedisStrict, !self.isLinked,
-            self.ring.members.count <= self.quorums.read.replicas
-        else { return }
-        let keys = self.storedLargeCollections()
-        guard let key = keys.first(where: { self.dependsOnStrictRedis($0.name.bucket) }) else { return }
-        self.publishStrictness([self.strictness.record(.redisSetting).turned(on: true)])
-        self.event(.keptStrict(key.name))
-    }
-
     /// The number of this node's large collections in each state, for the status report.
     package mutating func largeCollectionStates() -> [LargeCollectionState: Int] {
         var counts: [LargeCollectionState: Int] = [:]
@@ -80,12 +63,7 @@ extension Node {
     private mutating func largeCollectionState(in bucket: ByteBuffer) -> LargeCollectionState? {
         guard !self.isLinked else { return .linked }
         let dependsOnSetting = self.dependsOnStrictRedis(bucket)
-        switch self.ballotUse(in: bucket) {
-        case .always: return dependsOnSetting ? .needsStrictRedis : nil
-        // If `strict-redis` applies to the bucket, `keepLargeCollectionsStrict` will turn it on.
-        case .whileAllNodesAreOwners: return dependsOnSetting ? nil : .readOnlyAfterJoin
-        case .never: break
-        }
+        if self.usesBallots(in: bucket) { return dependsOnSetting ? .needsStrictRedis : nil }
         switch self.obstacle(to: bucket) {
         case .hasSiblings: return .siblings
         case .hasSmallQuorum: return .smallQuorum
@@ -94,10 +72,10 @@ extension Node {
         }
     }
 
-    /// Whether `strict-redis` decides if the bucket is strict in a cluster of more than N nodes.
+    /// Whether `strict-redis` decides if the bucket is strict.
     private mutating func dependsOnStrictRedis(_ bucket: ByteBuffer) -> Bool {
         let properties = self.buckets.table.properties(of: bucket)
-        let withSetting = self.ballotUse(in: bucket, with: properties, isRedisStrict: true)
-        return self.ballotUse(in: bucket, with: properties, isRedisStrict: false) < withSetting
+        return self.usesBallots(in: bucket, with: properties, isRedisStrict: true)
+            && !self.usesBallots(in: bucket, with: properties, isRedisStrict: false)
     }
 }

@@ -14,8 +14,6 @@ extension Node {
     package mutating func strictnessFigures() -> StrictnessFigures {
         var figures = StrictnessFigures()
         figures.isRedisStrict = self.isRedisStrict
-        figures.isChosen = self.strictness.record(.redisSetting).counter > 0 || self.options.isRedisStrict != nil
-        figures.exceedsReplicas = !self.hasOnlyOwners
         for bucket in self.lastWriteWinsBuckets {
             let isDatabase = BucketName.isRedisDatabase(bucket.bytes)
             let state = self.strictness(of: bucket)
@@ -24,26 +22,11 @@ extension Node {
                 figures.waiting.add(isDatabase: isDatabase)
                 if state.guarantee.rawValue < figures.wait?.rawValue ?? .max { figures.wait = state.guarantee }
             }
-            if isDatabase, state.isSloppy, self.buckets.table.properties(of: bucket.bytes)?.sloppy == nil {
-                figures.sloppyByDefault += 1
-            }
-            guard isDatabase, figures.isRedisStrict else { continue }
-            if self.isWeakenedByProperties(bucket.bytes) {
+            if isDatabase, figures.isRedisStrict, state.guarantee != .inForce, !state.guarantee.isWaiting {
                 figures.weakenedByProperties += 1
-            } else if state.guarantee == .hasSmallQuorum {
-                figures.weakenedByOptions += 1
             }
         }
         return figures
-    }
-
-    /// Whether the properties of a Redis database rule out strict keys, regardless of this node's default R and W.
-    private mutating func isWeakenedByProperties(_ bucket: ByteBuffer) -> Bool {
-        guard var properties = self.buckets.table.properties(of: bucket) else { return false }
-        if properties.reads == .standard { properties.reads = .quorum }
-        if properties.writes == .standard { properties.writes = .quorum }
-        return !self.showsOne(in: bucket) || !self.hasMajorityQuorums(with: properties)
-            || self.allowsFallbacks(in: bucket) && !self.hasOnlyOwners
     }
 
     /// This node's progress in the repair that makes buckets strict (`Switchover`); nil unless it is running.
@@ -69,10 +52,9 @@ extension Node {
     /// Returns the reason why this node does not use ballots for a bucket.
     mutating func obstacle(to bucket: ByteBuffer) -> StrictGuarantee {
         guard self.showsOne(in: bucket) else { return .hasSiblings }
-        guard self.hasMajorityQuorums(with: self.buckets.table.properties(of: bucket)) else { return .hasSmallQuorum }
-        if self.allowsFallbacks(in: bucket), !self.hasOnlyOwners || !BucketName.isRedisDatabase(bucket) {
-            return .hasFallbacks
-        }
+        let properties = self.buckets.table.properties(of: bucket)
+        guard self.quorum.forBucket(bucket).hasMajorities(with: properties) else { return .hasSmallQuorum }
+        if self.allowsFallbacks(in: bucket) { return .hasFallbacks }
         // The cluster has no ID yet, and gets one through a ring change.
         return .awaitsRing
     }

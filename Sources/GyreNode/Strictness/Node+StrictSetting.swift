@@ -23,6 +23,9 @@ extension Node {
                 "cannot change strict-redis until the cluster has an ID; start or remove the nodes that are down"
             return self.answer(target, .failed(.badRequest(reason)))
         }
+        if !isOn, let reason = self.objectionToAvailableMode {
+            return self.answer(target, .failed(.badRequest(reason)))
+        }
         guard self.inFlight < self.options.inFlightMax else {
             self.counters.overloaded += 1
             return self.answer(target, .failed(.overloaded))
@@ -31,13 +34,12 @@ extension Node {
         self.reviewStrictBuckets()
     }
 
-    /// Stores `--strict-redis on` as the cluster's initial setting. An operator's command wins over this record,
-    /// because its counter is at least as large, so a restart with the option never undoes a command.
+    /// Stores the cluster's initial setting. An operator's command wins over this record, because its counter is at
+    /// least as large, so a restart with the option never undoes a command.
     mutating func storeStrictOption() {
         let setting = self.strictness.record(.redisSetting)
-        if setting.counter == 0, self.options.isRedisStrict == true {
-            self.publishStrictness([setting.turned(on: true)])
-        }
+        guard setting.counter == 0 else { return }
+        self.publishStrictness([setting.turned(on: self.strictness.isRedisStrict)])
     }
 
     /// Logs the value of `strict-redis` if it differs from the command-line option or from its previous value.
@@ -61,12 +63,16 @@ extension Node {
     private mutating func keepStrictness(replyingTo target: ReplyTarget) {
         guard let cluster = self.clusterID else { preconditionFailure("strictness records need a cluster ID") }
         let tag = self.diskTag(.strictness(target))
+        self.strictness.keepsInFlight += 1
         self.store(.keep(tag, document: .strictness, self.strictness.document(of: cluster)))
         self.strictness.switchover.wake()
     }
 
     /// Acknowledges a change once the table is on disk.
-    mutating func onStrictnessKept(_ target: ReplyTarget) { self.answer(target, .inquired(ByteBuffer())) }
+    mutating func onStrictnessKept(_ target: ReplyTarget) {
+        self.strictness.keepsInFlight -= 1
+        self.answer(target, .inquired(ByteBuffer()))
+    }
 
     /// Handles a member's message about strictness records or the progress of a switch.
     mutating func onStrictness(from node: NodeID, _ message: StrictnessMessage) {
@@ -113,7 +119,9 @@ extension Node {
     /// Discards the strictness records and the `Switchover` of a cluster that this node no longer belongs to.
     mutating func forgetStrictness() {
         self.endSwitchRound()
+        let keepsInFlight = self.strictness.keepsInFlight
         self.strictness = StrictnessState(option: self.options.isRedisStrict)
+        self.strictness.keepsInFlight = keepsInFlight
     }
 
     private mutating func sendStrictnessDigest(to node: NodeID) {

@@ -34,8 +34,8 @@ extension Node {
         guard self.strictness.switchover.beginReview(at: self.now.instant) else { return }
         self.announceStrictSetting()
         guard self.storesStrictness, self.knowsAllOwners else { return self.endSwitchRound() }
+        self.keepStrictThroughUpgrade()
         self.storeStrictOption()
-        self.keepLargeCollectionsStrict()
         self.gossipStrictness()
         self.reviewStrictBuckets()
         let members = self.switchMembers

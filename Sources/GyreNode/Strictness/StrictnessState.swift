@@ -28,6 +28,8 @@ struct StrictnessState: ~Copyable {
     var announcedSetting: Bool
     /// This node's part in the switch of buckets to strict keys.
     var switchover = Switchover()
+    /// The number of writes of the table that are not on disk yet.
+    var keepsInFlight = 0
     /// When the next peer is sent the hash of the table.
     var gossipAt = Instant.start
     /// The round-robin index of the peer that receives the hash.
@@ -46,8 +48,8 @@ struct StrictnessState: ~Copyable {
 
     /// The state of a node that is new to its cluster.
     init(option: Bool?) {
-        self.isRedisStrict = option ?? false
-        self.announcedSetting = option ?? false
+        self.isRedisStrict = option ?? true
+        self.announcedSetting = option ?? true
     }
 
     /// The bytes on disk: the cluster ID, then the table.

@@ -46,7 +46,7 @@ enum SiblingCommands {
             id: client.state.nextID(), name: name, seen: seen, value: arguments[3], metadata: options.metadata,
             timeToLiveMilliseconds: options.timeToLiveMilliseconds, writes: options.replicas,
             primaryWrites: options.primaries)
-        return try Self.write(.put(put), options, client)
+        return Self.write(.put(put), options, client)
     }
 
     private static func delete(_ arguments: Arguments, _ client: Client) throws -> Command.Job {
@@ -56,7 +56,7 @@ enum SiblingCommands {
         let delete = DeleteRequest(
             id: client.state.nextID(), name: name, seen: seen, writes: options.replicas,
             primaryWrites: options.primaries)
-        return try Self.write(.delete(delete), options, client)
+        return Self.write(.delete(delete), options, client)
     }
 
     private static func seen(_ context: ByteBuffer, of name: ObjectName) throws(ReplyError) -> Seen {
@@ -70,18 +70,18 @@ enum SiblingCommands {
         return .given(vector)
     }
 
-    private static func write(_ write: WriteRequest, _ options: SiblingOptions, _ client: Client) throws -> Command.Job
-    {
+    private static func write(_ write: WriteRequest, _ options: SiblingOptions, _ client: Client) -> Command.Job {
         let name = write.name
-        return try Self.job(.write(write), in: name.bucket, options, client.service) { response in
-            client.written.note(writes: options.replicas)
-            guard case .stored(let context, _, _) = response else { return Reply(Failure(response)) }
-            return .text(ContextToken(context, of: name).text)
+        return { done in
+            client.service.ask(.write(write)) { response in
+                client.written.note(writes: options.replicas)
+                guard case .stored(let context, _, _) = response else { return done(Reply(Failure(response))) }
+                done(.text(ContextToken(context, of: name).text))
+            }
         }
     }
 
-    /// Returns a job that sends the request. It refuses an R or W below a majority in a strict bucket, which would
-    /// break the guarantee that other clients rely on.
+    /// Returns a job that sends the request. It refuses an R below a majority in a strict bucket.
     private static func job(
         _ request: ClientRequest, in bucket: ByteBuffer, _ options: SiblingOptions, _ service: RedisService,
         reply: @escaping (ClientResponse) -> Reply
@@ -96,7 +96,7 @@ enum SiblingCommands {
                 guard count < majority, let guarantee = report.strictness(of: bucketName)?.guarantee,
                     guarantee == .inForce || guarantee.isWaiting
                 else { return send(done) }
-                done(.error("ERR the bucket is strict, so R and W must be at least \(majority); nothing was changed"))
+                done(.error("ERR the bucket is strict, so R must be at least \(majority)"))
             }
         }
     }

@@ -19,7 +19,7 @@ extension NodeShell: RedisHost {
     var isIsolated: Bool { self.node.health.fault == .isolated }
     var isNormalMember: Bool { self.node.membership.me.state == .normal }
     var majority: Int { self.node.quorum.majority }
-    var nodesNeeded: Int { self.withNode { $0.readsOne(in: Database.buckets[0]) ? 1 : $0.quorum.reads } }
+    var nodesNeeded: Int { self.withNode { $0.neededToList(Database.buckets[0]) } }
 
     func hasLink(to node: NodeID) -> Bool { self.links[node] != nil }
     func isMember(_ node: NodeID) -> Bool { self.member(node)?.state != .removed }

@@ -25,8 +25,7 @@ struct RestoreCommand: AsyncParsableCommand {
 
             A full restore also adds the backup's users, except those that exist or were removed in the target \
             cluster. If the original cluster required authentication and the target cluster is new, the restore turns \
-            authentication on. If the original cluster had strict-redis on, the restore turns it on too, unless it was \
-            turned off in the target. With --key, --prefix or --into, only the selected keys are changed.
+            authentication on. With --key, --prefix or --into, only the selected keys are changed.
             """
     )
 

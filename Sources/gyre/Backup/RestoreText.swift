@@ -19,10 +19,9 @@ struct RestoreText {
             JSONText.object(key.name.jsonFields + [("backup", .text(key.inBackup)), ("cluster", .text(key.inCluster))])
         }
         func names(_ buckets: [ByteBuffer]) -> JSONText { .list(buckets.map { .text(String(buffer: $0)) }) }
-        let strictness = report.strictness.map { outcome in
+        let strictness = report.isRedisStrict.map { isOn in
             JSONText.object([
-                ("backup", report.receipt.isRedisStrict.map(JSONText.bool) ?? .null), ("cluster", .bool(outcome.isOn)),
-                ("set", .bool(outcome.isSet)),
+                ("backup", report.receipt.isRedisStrict.map(JSONText.bool) ?? .null), ("cluster", .bool(isOn)),
             ])
         }
         return .object(
@@ -63,9 +62,6 @@ struct RestoreText {
                 "buckets  properties set in this cluster were kept (use --overwrite to replace "
                     + "them): \(names(report.newerBuckets))"
             )
-        }
-        if report.strictness?.isSet == true {
-            lines.append("strict   strict-redis set to on, as in the original cluster")
         }
         lines += report.users?.lines ?? []
         lines += report.failures.lines

@@ -50,12 +50,9 @@ struct JoinCommand: AsyncParsableCommand {
                         "\(name) has already joined", json: self.cluster.json,
                         [("node", .text(name)), ("done", .bool(true))])
                 }
-                // Get the note first, so that a failure of its status request ends the command before the join begins.
-                let note = try await Self.strictnessNote(client)
                 let record = try await client.member(name)
                 if record.isHeld { try self.space.check(try await client.rings().space(adding: [record])) }
                 try await client.change(.join(name))
-                if let note { StandardStreams.writeError("note: \(note)") }
                 if self.wait {
                     var waiter = ChangeWaiter(client: client, isQuiet: self.cluster.json)
                     waiter.isCanceled = {
@@ -86,15 +83,6 @@ struct JoinCommand: AsyncParsableCommand {
                 "to add a node, run: gyre serve --name NAME --data DIR --listen HOST:PORT --seed \(seed ?? "HOST:PORT")"
             )
         }
-    }
-
-    /// Returns a note if the Redis databases will not be strict once the joining nodes own keys.
-    private static func strictnessNote(_ client: GyreClient) async throws -> String? {
-        guard case .status(let report) = try await client.call(.admin(.status)) else {
-            throw GyreError(.unexpectedResponse)
-        }
-        let owners = report.members.count { $0.record.state == .normal || $0.record.state == .joining }
-        return owners > report.replicas ? StrictnessSummary.note(report, replicas: Int(report.replicas)) : nil
     }
 
     /// Whether the node already owns partitions and no ring change is in progress.

@@ -54,7 +54,7 @@ struct PlanCommand: AsyncParsableCommand {
             let actions = try self.actions()
             if actions.isEmpty { return try await self.showProgress(client) }
             let plan = try await client.plan(actions)
-            let note = try await client.strictnessNote(owners: plan.owners, replicas: plan.replicas)
+            let note = try await client.strictnessNote()
             if self.cluster.json { return StandardStreams.writeLine(Self.json(plan, note: note).line) }
             for line in Self.lines(plan, note: note) { StandardStreams.writeLine(line) }
         }

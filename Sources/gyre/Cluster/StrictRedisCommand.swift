@@ -4,25 +4,23 @@ import GyreMessages
 import GyreReports
 import NIOCore
 
-/// Shows and sets whether Redis databases are strict at any cluster size.
+/// Shows and sets whether the Redis databases are strict.
 struct StrictRedisCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "strict-redis",
-        abstract: "Show or set whether Redis databases are strict at any cluster size.",
+        abstract: "Show or set whether the Redis databases are strict.",
         discussion: """
             In a strict database, commands on one key are linearizable and transactions are strictly serializable, \
-            but a key is unavailable unless a majority of its replicas can be reached. A cluster of at most N nodes \
-            is strict regardless of this setting.
+            but a key is unavailable unless a majority of its replicas can be reached.
 
-              on   Redis databases default to sloppy=off.
+              on   Redis databases default to sloppy=off. This is the default.
               off  Redis databases default to sloppy=on, and stay writable on both sides of a network partition.
 
             A database's own sloppy property overrides the setting. The cluster stores the setting, and it overrides \
             the --strict-redis option of every node. After a switch to on, the guarantee begins when an automatic \
             repair has finished. Run this command without an argument to check.
 
-            A cluster of at most N nodes turns the setting on when a collection exceeds 32 MiB. It cannot be turned \
-            off while such a collection depends on it.
+            The setting cannot be turned off while a collection above 32 MiB depends on it.
 
             A change requires the grant 'admin:*'. The exit code is 2 if a node that responds keeps the old value. \
             With --json, the command prints 'notes' and the fields of the 'strict' object of 'gyre status --json', \
@@ -95,11 +93,6 @@ struct StrictRedisCommand: AsyncParsableCommand {
         }
         StandardStreams.writeLine("strict-redis is \(state)")
         if let text = summary.text { StandardStreams.writeLine(text) }
-        for problem in summary.problems { StandardStreams.writeLine(problem) }
-        if let note = summary.note {
-            StandardStreams.writeLine("note: \(note)")
-        } else if summary.nodesOn.isEmpty, summary.text != nil {
-            StandardStreams.writeLine("note: the setting matters only in a cluster with more nodes than replicas (N)")
-        }
+        if let note = summary.note { StandardStreams.writeLine("note: \(note)") }
     }
 }

@@ -37,7 +37,7 @@ struct ReplicasCommand: AsyncParsableCommand {
     static func plan(_ words: ArraySlice<String>, _ client: GyreClient, json: Bool) async throws {
         let count = try Self.count(words)
         let plan = try await client.plan(replicas: count)
-        let note = try await Self.note(on: plan, client)
+        let note = try await client.strictnessNote()
         if json { return StandardStreams.writeLine(plan.json(note: note).line) }
         guard plan.before.replicas != count else { return StandardStreams.writeLine("N is already \(count)") }
         for line in plan.lines(note: note) { StandardStreams.writeLine(line) }
@@ -46,18 +46,11 @@ struct ReplicasCommand: AsyncParsableCommand {
             "to apply this plan, run: gyre replicas \(count)\(flag)")
     }
 
-    /// Returns a note if the Redis databases will not be strict after `plan`. That can happen when N falls below the
-    /// number of nodes, because some nodes then become fallbacks.
-    private static func note(on plan: ReplicasPlan?, _ client: GyreClient) async throws -> String? {
-        guard let plan else { return nil }
-        return try await client.strictnessNote(owners: plan.shares.count, replicas: plan.after.replicas)
-    }
-
     func run() async throws {
         try await self.cluster.withClient { client in
             guard let count = try self.count.map({ try Self.count([$0]) }) else { return try await self.show(client) }
             let plan = try await client.replicas().coming == count ? nil : try await client.plan(replicas: count)
-            let note = try await Self.note(on: plan, client)
+            let note = try await client.strictnessNote()
             if let plan {
                 if !self.cluster.json { for line in plan.lines(note: note) { StandardStreams.writeLine(line) } }
                 try self.confirm(plan)

@@ -72,10 +72,10 @@ struct SimulationPlan: Sendable {
     var setsBuckets = false
     /// Whether operators occasionally change users and permissions, and clients send requests as these users.
     var managesUsers = false
+    /// See `NodeOptions.refusesWeakWrites`.
+    var refusesWeakWrites = false
     /// Whether clients occasionally race for the same key.
     var races = false
-    /// Whether coordinators replicate a write before their local sync has finished.
-    var sendsEarly = false
     /// Whether the record cache answers half of the reads, within the step that issues them.
     var cachesReads = false
     /// Whether messages that arrive together are handled in one step.
@@ -154,6 +154,7 @@ struct SimulationPlan: Sendable {
         self.nodeCount = nodeCount
         self.clientCount = 1
         self.collects = false
+        self.refusesWeakWrites = true
     }
 
     /// Draws a plan.
@@ -344,7 +345,7 @@ struct SimulationPlan: Sendable {
             + (self.setsBuckets ? " buckets" : "")
             + (self.managesUsers ? " users" : "")
             + (self.lists ? " lists" : "") + (self.clears ? " clears" : "") + (self.races ? " races" : "")
-            + (self.speaksRedis ? " redis" : "") + (self.sendsEarly ? " send-early" : "")
+            + (self.speaksRedis ? " redis" : "")
             + (self.cachesReads ? " cached" : "") + (self.batchesMessages ? " batches" : "")
             + (self.isStrictRedis ? " strict-redis" : "") + (self.switchesMode ? " switches" : "")
             + (self.strict?.summary ?? "")

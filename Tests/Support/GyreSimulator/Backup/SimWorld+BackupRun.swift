@@ -30,7 +30,6 @@ extension SimulationPlan {
         self.collect(every: .milliseconds(100))
         self.deletion.expiryDelay = .seconds(1)
         self.deletion.countMax = 64
-        self.sendsEarly = options.seed % 4 == 3
         self.cachesReads = options.cachesReads
         self.batchesMessages = options.batchesMessages
         self.replacesConnections = random.chance(1, in: 4)

@@ -16,8 +16,7 @@ import NIOCore
 ///
 /// One more kind of write may disappear without being superseded or deleted: a write that its coordinator lost in a
 /// power failure before the sync, and that no other node ever received. Later dots of the same node cover it. This is
-/// safe only because a coordinator sends nothing before its local disk has the write. In runs marked `send-early`, it
-/// is safe because the coordinator issues its dots under a new name after each crash. The injected bug
+/// safe only because a coordinator sends nothing before its local disk has the write. The injected bug
 /// `sendBeforeOwnDisk` shows what happens otherwise.
 struct KeyHistory: Sendable {
     /// One put as its coordinator applied it.

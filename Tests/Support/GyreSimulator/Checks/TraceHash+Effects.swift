@@ -55,7 +55,7 @@ extension TraceHash {
         case .clock(let node, _, let ahead): self.record(33, node.rawValue, UInt64(bitPattern: ahead ?? 0))
         case .clocksDisagree(let isDisputed): self.record(34, isDisputed.word)
         case .strictRedis(let isOn, let overridesOption): self.record(35, isOn.word, overridesOption.word)
-        case .keptStrict(let name): self.record(36, name.token.rawValue)
+        case .keptStrict(let name): self.record(36, name.map { StableHash.xxh3($0.bytes) } ?? 0)
         case .accessMode(let mode): self.record(37, UInt64(mode.rawValue))
         case .user(let name, let isEnabled): self.record(38, StableHash.xxh3("\(name)"), isEnabled.word)
         case .expired(let names):

@@ -39,7 +39,7 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case removeTombstoneEarly
     /// A merge keeps one sibling of several.
     case forgetSiblingsOnMerge
-    /// A coordinator sends a record before syncing it, and keeps its author ID after a crash.
+    /// A coordinator sends a record before syncing it.
     case sendBeforeOwnDisk
     /// A read returns data that is written but not synced.
     case readBeforeSync

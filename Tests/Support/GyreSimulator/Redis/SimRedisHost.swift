@@ -204,7 +204,7 @@ final class SimRedisHost: RedisHost {
     var shedsClients: Bool { self.machine.incarnation?.node.health.shedsClients ?? false }
     var isIsolated: Bool { self.machine.incarnation?.node.health.fault == .isolated }
     var isNormalMember: Bool { self.machine.incarnation?.node.membership.me.state == .normal }
-    var nodesNeeded: Int { self.machine.incarnation?.node.quorum.reads ?? 1 }
+    var nodesNeeded: Int { self.machine.incarnation?.node.neededToList(Database.buckets[0]) ?? 1 }
 
     func hasLink(to node: NodeID) -> Bool {
         guard let index = self.world.indexByID[node] else { return false }

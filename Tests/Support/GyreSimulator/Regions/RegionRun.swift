@@ -64,7 +64,7 @@ final class RegionRun {
         (plan.partitionCount, plan.speaksRedis, plan.network, plan.comparesInRounds) = (8, true, region, false)
         plan.cachesReads = all.cachesReads
         plan.batchesMessages = all.batchesMessages
-        (plan.sendsEarly, plan.leaseBlock) = (all.plantedBug == nil && random.chance(1, in: 5), 4_096)
+        plan.leaseBlock = 4_096
         plan.collect(every: .milliseconds(300))
         (plan.deletion.countLeast, plan.deletion.countMax, plan.deletion.expiryDelay) = (32, 256, .seconds(2))
         (plan.regions.name, plan.regions.pacedBytes) = (LinkedRegions.names[region], 512)

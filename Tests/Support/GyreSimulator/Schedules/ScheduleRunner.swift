@@ -51,6 +51,7 @@ package struct ScheduleRunner {
         plan.strict = strict
         plan.speaksRedis = true
         plan.isStrictRedis = true
+        plan.refusesWeakWrites = false
         plan.partitionCount = 8
         plan.syncMost = .microseconds(200)
         plan.exchangeInterval = .seconds(2)

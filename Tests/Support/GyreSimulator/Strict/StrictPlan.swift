@@ -56,7 +56,6 @@ extension SimulationPlan {
         self.keyCount = 0
         self.collects = true
         self.deletion.expiryDelay = .seconds(1)
-        self.sendsEarly = options.seed % 4 == 3
         self.cachesReads = options.cachesReads
         self.batchesMessages = options.batchesMessages
         self.replacesConnections = random.chance(1, in: 4)

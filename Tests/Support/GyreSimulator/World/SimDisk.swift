@@ -250,6 +250,10 @@ struct SimDisk: Sendable {
             let early = self.due.filter { self.hintTags.contains($0.tag) }
             self.due.removeAll { self.hintTags.contains($0.tag) }
             return early
+        case .sendBeforeOwnDisk:
+            let early = self.due.filter { if case .updated = $0.outcome { true } else { false } }
+            self.due.removeAll { reply in early.contains { $0.tag == reply.tag } }
+            return early
         default: return []
         }
     }

@@ -8,7 +8,6 @@ extension SimWorld {
         let machine = self.nodes[index]
         guard machine.incarnationNumber == incarnation, machine.incarnation != nil else { return }
         machine.steps += 1
-        var staged: [StorageReply] = []
         for (request, outcome, batch) in machine.disk.writeQueue() {
             self.told?.onStaged?(request, outcome)
             self.trace?.onDisk(request, outcome, at: index)
@@ -16,12 +15,8 @@ extension SimWorld {
             try self.checkHintWork(request, outcome, at: index)
             try self.checkRemoval(request, outcome, at: index)
             try self.oracle.onStaged(request, outcome, node: index, incarnation: incarnation, batch: batch)
-            if self.plan.sendsEarly, case .updated = outcome {
-                staged.append(StorageReply(tag: request.tag, outcome: outcome))
-            }
         }
         self.queue.schedule(.diskSync(node: index, incarnation: incarnation), after: machine.drawSync())
-        for reply in staged { try self.feed(index, .staged(reply)) }
         for reply in machine.disk.takeEarlyReplies() { try self.feed(index, .storage(reply)) }
     }
 

@@ -36,7 +36,6 @@ extension SimWorld {
             raceRandom.chance(1, in: 3) && options.plantedBug == nil || options.plantedBug == .digestBeforeGrant
         plan.cachesReads = options.cachesReads
         plan.batchesMessages = options.batchesMessages
-        plan.sendsEarly = options.plantedBug.map { $0 == .sendBeforeOwnDisk } ?? (options.seed % 4 == 3)
         var redisRandom = root.split("redis")
         plan.speaksRedis =
             redisRandom.chance(2, in: 5) && options.plantedBug == nil || options.plantedBug?.isOfRedis ?? false

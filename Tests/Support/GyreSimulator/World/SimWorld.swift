@@ -288,12 +288,6 @@ final class SimWorld {
         self.trace?.note("node \(index) starts")
         self.hash.record(UInt64(index) << 32 | machine.incarnationNumber)
         var recovered = machine.disk.recovered
-        if self.plan.sendsEarly, machine.incarnationNumber > 1, self.options.plantedBug == nil {
-            recovered.author = NodeID(
-                rawValue: StableHash.xxh3(machine.incarnationNumber, seed: machine.id.rawValue) | 1)
-            recovered.mayHaveForgotten = true
-            recovered.isAuthorUnused = true
-        }
         if self.salvages.awaitingStart.remove(index) != nil {
             recovered.mayHaveForgotten = true
             recovered.isAuthorUnused = true

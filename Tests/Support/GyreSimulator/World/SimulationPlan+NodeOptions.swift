@@ -7,8 +7,10 @@ extension SimulationPlan {
     /// limits and fires the timers.
     func nodeOptions(quorum: Quorum) -> NodeOptions {
         var options = NodeOptions(quorum: quorum, cluster: "simulated")
-        if self.isStrictRedis { options.isRedisStrict = true }
+        // A run covers available mode only if it has nodes that can be fallbacks.
+        if !self.isStrictRedis, self.nodeCount > quorum.replicas { options.isRedisStrict = false }
         guard !self.usesServerDefaults else { return options }
+        options.refusesWeakWrites = self.refusesWeakWrites
         options.partitionCount = self.partitionCount
         options.leaseBlock = self.leaseBlock
         options.isSloppy = self.isSloppy
