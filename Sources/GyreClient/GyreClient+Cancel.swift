@@ -36,10 +36,12 @@ extension GyreClient {
         if !state.isCanceling, state.marks.contains(where: { $0.stage == .moved }) {
             return Cancellation(outcome: .tooLate)
         }
-        let leavers = rings.members.filter { $0.state == .leaving }
+        // The requests of a replaced identity have passed to its successor.
+        let members = rings.members.filter { record in !rings.members.contains { $0.replaces == record.node } }
+        let leavers = members.filter { $0.state == .leaving }
         let staying = leavers.filter { rings.isOwner($0.node) }
         // A joining node that is down must be named too, because it would join again when it returns.
-        let held = rings.members.filter { record in
+        let held = members.filter { record in
             rings.joiners.contains(record)
                 || record.state == .joining && !record.isHeld && state.participants.contains(record.node)
                     && !rings.isOwner(record.node)
