@@ -1,15 +1,31 @@
 # Alerting rules for Prometheus. Load them with:  rule_files: [/etc/prometheus/gyre-alerts.yaml]
 # A critical alert means that clients are affected, or soon will be. A warning should be investigated the same day.
+# The labels job, namespace and cluster tell clusters apart, so every aggregation must keep them.
 groups:
   - name: gyre
     rules:
+      # A cluster is known by its metrics of the last day, because service discovery may drop its targets. The name of
+      # the job also identifies a cluster that has been down for longer, or has never been scraped.
       - alert: GyreAbsent
-        expr: absent(gyre_build_info)
+        expr: >-
+          (max by (job, namespace, cluster) (last_over_time(gyre_build_info[1d]))
+          or max by (job, namespace, cluster) (up{job=~"gyre.*"}) < 1)
+          unless max by (job, namespace, cluster) (gyre_build_info)
+          or absent(last_over_time(gyre_build_info[1d]))
         for: 5m
         labels: { severity: critical }
         annotations:
-          summary: Prometheus has no metrics from any Gyre node
-          description: Either all nodes are down, no node was started with --http, or the scrape configuration has the wrong addresses.
+          summary: "Prometheus has no metrics from any node of a Gyre cluster{{ with $labels.job }} in {{ . }}{{ end }}"
+          description: Either all nodes are down, no node was started with --http, or the scrape configuration has the wrong addresses. If the cluster was retired, silence this alert for one day.
+
+      # This also reports a cluster that shares all its labels with a healthy one.
+      - alert: GyreNodeNotScraped
+        expr: up < 1 and on (job, namespace, cluster, instance) last_over_time(gyre_build_info[1d])
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Prometheus cannot scrape {{ $labels.instance }}"
+          description: The other alerts do not cover this node. Start the node, or look up the error on the Targets page of Prometheus.
 
       - alert: GyreQuorumMissed
         expr: rate(gyre_unavailable_total[5m]) + rate(gyre_writes_unknown_total[5m]) > 0
@@ -33,7 +49,7 @@ groups:
           description: The hints for an unreachable node have reached the --hints size limit, so writes now depend on that node. Start it or replace it.
 
       - alert: GyreNodeDown
-        expr: max by (job) (gyre_members{state="down"}) > 0
+        expr: max by (job, namespace, cluster) (gyre_members{state="down"}) > 0
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -49,7 +65,7 @@ groups:
           description: The node is stalled, much slower than the other nodes, or isolated from them. Run 'gyre status' to see the cause and what to do.
 
       - alert: GyreNodeLags
-        expr: max by (job, target) (gyre_replication_lag_seconds) > 60
+        expr: max by (job, namespace, cluster, target) (gyre_replication_lag_seconds) > 60
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -165,7 +181,7 @@ groups:
           description: The node still uses its previous certificate, but it would fail to start after a restart. Its log explains what is wrong with the new files.
 
       - alert: GyreRegionBehind
-        expr: max by (job, region) (gyre_region_lag_seconds) > 60
+        expr: max by (job, namespace, cluster, region) (gyre_region_lag_seconds) > 60
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -173,7 +189,7 @@ groups:
           description: If the source region were lost now, the writes that it has not replicated yet would be lost too. Run 'gyre region list' in the source region to see the cause.
 
       - alert: GyreRegionDisconnected
-        expr: min by (job, region) (gyre_region_connected) < 1
+        expr: min by (job, namespace, cluster, region) (gyre_region_connected) < 1
         for: 15m
         labels: { severity: warning }
         annotations:
@@ -185,11 +201,11 @@ groups:
       # to its destination has ever succeeded, because the name was then probably mistyped.
       - alert: GyreBackupFailed
         expr: >-
-          max by (job, destination, endpoint) (gyre_backup_last_failure_timestamp_seconds)
-          > max by (job, destination, endpoint) (gyre_backup_last_success_timestamp_seconds)
-          and (max by (job, destination, endpoint) (gyre_backup_max_age_seconds) > 0
-          or time() - max by (job, destination, endpoint) (gyre_backup_last_failure_timestamp_seconds) < 86400
-          and max by (job, destination, endpoint) (gyre_backup_last_success_timestamp_seconds) > 0)
+          max by (job, namespace, cluster, destination, endpoint) (gyre_backup_last_failure_timestamp_seconds)
+          > max by (job, namespace, cluster, destination, endpoint) (gyre_backup_last_success_timestamp_seconds)
+          and (max by (job, namespace, cluster, destination, endpoint) (gyre_backup_max_age_seconds) > 0
+          or time() - max by (job, namespace, cluster, destination, endpoint) (gyre_backup_last_failure_timestamp_seconds) < 86400
+          and max by (job, namespace, cluster, destination, endpoint) (gyre_backup_last_success_timestamp_seconds) > 0)
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -199,9 +215,9 @@ groups:
       # Until the first backup has succeeded, the age is counted from the first attempt.
       - alert: GyreBackupOverdue
         expr: >-
-          time() - (max by (job, destination, endpoint) (gyre_backup_last_success_timestamp_seconds) > 0
-          or max by (job, destination, endpoint) (gyre_backup_monitored_since_timestamp_seconds))
-          > (max by (job, destination, endpoint) (gyre_backup_max_age_seconds) > 0)
+          time() - (max by (job, namespace, cluster, destination, endpoint) (gyre_backup_last_success_timestamp_seconds) > 0
+          or max by (job, namespace, cluster, destination, endpoint) (gyre_backup_monitored_since_timestamp_seconds))
+          > (max by (job, namespace, cluster, destination, endpoint) (gyre_backup_max_age_seconds) > 0)
         for: 5m
         labels: { severity: warning }
         annotations:

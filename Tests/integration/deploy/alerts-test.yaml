@@ -73,6 +73,50 @@ tests:
         eval_time: 150m
         exp_samples: []
 
+  - name: all nodes of one cluster are down, while another cluster is healthy
+    interval: 1m
+    input_series:
+      - { series: 'gyre_build_info{job="shop",instance="a"}', values: 1x30 }
+      - { series: 'up{job="shop",instance="a"}', values: 1x30 }
+      # This cluster has lost only one node.
+      - { series: 'gyre_build_info{job="mail",instance="b"}', values: 1x30 }
+      - { series: 'gyre_build_info{job="mail",instance="c"}', values: 1x10 stale }
+      # This one has its own job.
+      - { series: 'gyre_build_info{job="jobs",instance="d"}', values: 1x10 stale }
+      - { series: 'up{job="jobs",instance="d"}', values: 1x10 0x20 }
+      # These two share a job, and service discovery drops the targets of one.
+      - { series: 'gyre_build_info{job="pods",namespace="up",instance="e"}', values: 1x30 }
+      - { series: 'gyre_build_info{job="pods",namespace="down",instance="f"}', values: 1x10 stale }
+      # This one has the same labels as the healthy one.
+      - { series: 'gyre_build_info{job="shop",instance="g"}', values: 1x10 stale }
+      - { series: 'up{job="shop",instance="g"}', values: 1x10 0x20 }
+      # This one has never responded, and the last job is not a Gyre cluster.
+      - { series: 'up{job="gyre-new",instance="h"}', values: 0x30 }
+      - { series: 'up{job="postgres",instance="i"}', values: 0x30 }
+    promql_expr_test:
+      - expr: count by (alertname, job, namespace, instance) (ALERTS{alertstate="firing"})
+        eval_time: 17m
+        exp_samples:
+          - { labels: '{alertname="GyreAbsent", job="jobs"}', value: 1 }
+          - { labels: '{alertname="GyreAbsent", job="pods", namespace="down"}', value: 1 }
+          - { labels: '{alertname="GyreAbsent", job="gyre-new"}', value: 1 }
+          - { labels: '{alertname="GyreNodeNotScraped", job="jobs", instance="d"}', value: 1 }
+          - { labels: '{alertname="GyreNodeNotScraped", job="shop", instance="g"}', value: 1 }
+
+  - name: the backups of one cluster do not hide the failures of another in the same job
+    interval: 1m
+    input_series:
+      - { series: 'gyre_backup_last_success_timestamp_seconds{job="pods",namespace="good",destination="/b"}', values: 60+60x30 }
+      - { series: 'gyre_backup_last_success_timestamp_seconds{job="pods",namespace="bad",destination="/b"}', values: 30x30 }
+      - { series: 'gyre_backup_last_failure_timestamp_seconds{job="pods",namespace="bad",destination="/b"}', values: 60x30 }
+      - { series: 'gyre_backup_max_age_seconds{job="pods",namespace="bad",destination="/b"}', values: 600x30 }
+    promql_expr_test:
+      - expr: count by (alertname, namespace) (ALERTS{alertname=~"GyreBackup.*", alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="GyreBackupFailed", namespace="bad"}', value: 1 }
+          - { labels: '{alertname="GyreBackupOverdue", namespace="bad"}', value: 1 }
+
   - name: one disk stalls, and another node is isolated for a moment and recovers
     interval: 1m
     input_series:

@@ -57,8 +57,8 @@ def questions(dashboard, rules):
         if found := re.fullmatch(r"label_values\((.+), (\w+)\)", variable["query"]):
             yield found[1].replace("$job", ".+"), [found[2]]
     for rule in rules:
-        # `bool` and the inside of `absent` find data also while all is well.
-        expression = re.sub(r" ([<>]) ", r" \1 bool ", re.sub(r"^absent\((.+)\)$", r"\1", rule["query"]))
+        # With `bool`, and with `and` in place of `unless`, a rule finds data also while all is well.
+        expression = re.sub(r" ([<>]) ", r" \1 bool ", rule["query"].replace(" unless ", " and "))
         yield expression, set(re.findall(r"\$labels\.(\w+)", "".join(rule["annotations"].values())))
 
 
@@ -76,6 +76,12 @@ def test_alerts_are_valid_and_pass_their_unit_tests(tools):
 def test_every_alert_has_a_unit_test():
     names = [rule["alert"] for group in yaml.safe_load(ALERTS.read_text())["groups"] for rule in group["rules"]]
     assert names and [name for name in names if f'"{name}"' not in ALERT_TESTS.read_text()] == []
+
+
+def test_no_alert_mixes_the_series_of_several_clusters():
+    rules = [rule for group in yaml.safe_load(ALERTS.read_text())["groups"] for rule in group["rules"]]
+    groupings = [found for rule in rules for found in re.findall(r"\b(?:sum|min|max|avg|count|on)\b[^()]*\([^()]*", rule["expr"])]
+    assert groupings and [found for found in groupings if "(job, namespace, cluster" not in found] == []
 
 
 def start_prometheus(cluster, nodes, tools):
