@@ -5,7 +5,7 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from backups import Site, extract, listed, named, offline, single
+from backups import Site, extract, listed, named, single
 from harness import gyre
 from harness.cluster import Launcher
 from s3_destination import KEYS, filled_site
@@ -19,7 +19,6 @@ def strict_store(tmp_path_factory):
     store = tmp_path_factory.mktemp("strict") / "backups"
     with Launcher() as launcher:
         site = filled_site(launcher)
-        site.run("strict-redis", "on")
         site.run("backup", store)
     return store
 
@@ -61,22 +60,10 @@ def test_restore_stops_below_a_tenth_of_the_keys_and_warns_below_half(cluster, t
     assert full not in restore_with(len(KEYS) // 2 + 1, code=0)
 
 
-def test_full_restore_turns_strict_redis_on(cluster, strict_store):
-    (receipt,) = offline("backup", strict_store, "--list", "--json").json()
-    assert receipt["strict_redis"] is True
-    target = Site(cluster(2, partitions=8, replicas=1))
-    target.run("restore", strict_store, "--dry-run")
-    assert not is_strict(target)
-    for selection in ["--key", KEYS[0]], ["--prefix", "key:1"], ["--bucket", "redis", "--into", "copy"]:
-        assert target.report("restore", strict_store, *selection)["strict_redis"] is None
-    assert not is_strict(target)
-
-    report = target.report("restore", strict_store)["strict_redis"]
-    assert set(report) == {"backup", "cluster", "set"}
-    assert (report["backup"], report["set"]) == (True, True)
-    assert is_strict(target, node=1)
-    assert target.missing(KEYS) == 0
-    assert target.report("restore", strict_store)["strict_redis"] == {"backup": True, "cluster": True, "set": False}
+def test_full_restore_reports_strict_redis(cluster, strict_store):
+    target = single(cluster)
+    assert target.report("restore", strict_store, "--key", KEYS[0])["strict_redis"] is None
+    assert target.report("restore", strict_store)["strict_redis"] == {"backup": True, "cluster": True}
 
 
 @pytest.mark.parametrize("choice", ["command", "option"])
@@ -85,7 +72,7 @@ def test_target_that_has_turned_strict_redis_off_gets_a_warning(cluster, strict_
     if choice == "command":
         target.run("strict-redis", "off")
     assert "strict-redis" in target.run("restore", strict_store).stderr
-    assert target.report("restore", strict_store)["strict_redis"] == {"backup": True, "cluster": False, "set": False}
+    assert target.report("restore", strict_store)["strict_redis"] == {"backup": True, "cluster": False}
     assert not is_strict(target)
     assert target.missing(KEYS) == 0
 
@@ -93,11 +80,12 @@ def test_target_that_has_turned_strict_redis_off_gets_a_warning(cluster, strict_
 def test_backup_without_strict_redis_does_not_change_the_setting(cluster, tmp_path):
     store = tmp_path / "backups"
     site = filled_site(cluster)
+    site.run("strict-redis", "off")
     assert site.report("backup", store)["strict_redis"] is False
     extract("backup5.tar.xz", tmp_path)
-    assert site.report("restore", tmp_path / "format5")["strict_redis"] == {"backup": None, "cluster": False, "set": False}
+    assert site.report("restore", tmp_path / "format5")["strict_redis"] == {"backup": None, "cluster": False}
     site.run("strict-redis", "on")
-    assert site.report("restore", store)["strict_redis"] == {"backup": False, "cluster": True, "set": False}
+    assert site.report("restore", store)["strict_redis"] == {"backup": False, "cluster": True}
     assert is_strict(site)
 
 

@@ -19,7 +19,7 @@ DETECTION_SECONDS = 10
 @pytest.mark.long
 @pytest.mark.timeout(1200)
 def test_writes_survive_a_join_a_removal_and_the_loss_of_a_zone(cluster):
-    nodes = cluster(0, partitions=256, strict_redis="on")
+    nodes = cluster(0, partitions=256)
     for number in range(NODE_COUNT):
         nodes.add(zone=ZONES[number % len(ZONES)], start=False)
     nodes.start(wait=False)

@@ -22,7 +22,7 @@ SUBSCRIBE_AND_PUBLISH = [("SUBSCRIBE", "PUBLISH"), ("PSUBSCRIBE", "PUBLISH"), ("
 
 
 def start(cluster, **options):
-    nodes = cluster(NODE_COUNT, start=False, partitions=32, durability="none", strict_redis="on", **options)
+    nodes = cluster(NODE_COUNT, start=False, partitions=32, durability="none", **options)
     nodes.start(wait=False)
     wait_until_healthy(nodes)
     return nodes

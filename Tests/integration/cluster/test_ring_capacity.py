@@ -30,7 +30,7 @@ def states(node):
 def nodes(cluster):
     if subprocess.run(["unshare", "--mount", "true"], check=False).returncode != 0:
         pytest.skip("mounting a file system is not permitted")
-    nodes = cluster(4, start=False, partitions=256, strict_redis="on")
+    nodes = cluster(4, start=False, partitions=256)
     for node in nodes:
         node.configure(wrapper=["unshare", "--mount", "sh", "-c", MOUNT, node.data])
     nodes.start()

@@ -105,7 +105,7 @@ def resources(nodes):
 @pytest.mark.long
 @pytest.mark.timeout(SECONDS + 1_800)
 def test_a_mixed_load_loses_no_write_and_leaks_nothing(cluster):
-    nodes = cluster(5, strict_redis="on", cache="32MiB")
+    nodes = cluster(5, cache="32MiB")
     stable, restarted = list(nodes)[:3], list(nodes)[3:]
     nodes[0].gyre("bucket", "set", "documents", "sloppy=off")
     backups = cluster.directory / "backups"

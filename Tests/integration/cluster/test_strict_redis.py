@@ -1,11 +1,12 @@
 """The strict-redis setting, and what the commands say about it, as docs/operating/configuration.md describes."""
 
+import re
+
 from audit_log import audit_records
 from harness import Error, until
 
 COMMAND = "gyre strict-redis on"
 IN_FORCE = "strict guarantee: in force for all Redis databases"
-NOTE = "with more than 3 nodes, Redis databases are not strict"
 
 
 def wait_until_in_force(nodes):
@@ -13,7 +14,7 @@ def wait_until_in_force(nodes):
 
 
 def test_a_running_cluster_of_five_is_switched_on_and_off(cluster):
-    nodes = cluster(5, partitions=16, start=False)
+    nodes = cluster(5, partitions=16, start=False, strict_redis="off")
     nodes[0].configure(audit=cluster.directory / "audit")
     nodes.start()
     first = nodes[0]
@@ -55,41 +56,64 @@ def test_a_running_cluster_of_five_is_switched_on_and_off(cluster):
     assert not first.json("strict-redis", user="reader")["strict_redis"]
 
 
-def test_growing_beyond_three_nodes_is_not_silent(cluster):
+def test_a_cluster_stays_strict_as_it_grows_and_a_lock_has_one_holder(cluster):
+    nodes = cluster(3, partitions=16)
+    nodes.add()
+    nodes.add()
+    wait_until_in_force(nodes)
+    assert nodes[0].json("status")["notes"] == []
+    for node in nodes[2:]:
+        node.stop()
+    until(lambda: sum(row["state"] == "down" for row in nodes[0].json("status")["nodes"]) == 3, "three nodes are down")
+    keys = [f"lock:{number}" for number in range(30)]
+    first = [nodes[0].client()("SET", key, "first", "NX") for key in keys]
+    assert "OK" in first and any(isinstance(reply, Error) for reply in first)
+
+    nodes.stop()
+    for node in nodes[2:]:
+        node.start()
+    second = [nodes[2].client()("SET", key, "second", "NX") for key in keys]
+    assert "OK" in second
+    assert [key for key, *replies in zip(keys, first, second, strict=True) if replies == ["OK", "OK"]] == []
+
+
+def test_off_means_available_mode_in_a_small_cluster_too(cluster):
+    nodes = cluster(3, partitions=16, strict_redis="off")
+    nodes[0].restart(strict_redis=None)
+    nodes.wait_until_healthy()
+    assert [node.json("bucket", "show", "redis")["strict"] for node in nodes] == ["off"] * 3
+    assert [COMMAND in note for note in nodes[0].json("status")["notes"]] == [True]
+
+
+def test_every_interface_refuses_a_write_below_a_majority_in_a_strict_bucket(cluster):
     nodes = cluster(3, partitions=16)
     first = nodes[0]
     wait_until_in_force(nodes)
-    assert first.json("status")["notes"] == []
-    assert COMMAND in first.json("plan", "replicas", "2")["notes"][0]
-
-    nodes.add(hold=True, wait=False)
-    # A command can ask any member, but through the admin socket it asks only that node.
-    until(lambda: all(node.json("join", admin=True)["joining"] == ["n4"] for node in nodes[:3]), "all nodes know that n4 waits to join")
-    assert COMMAND in first.gyre("plan", "join", "n4").stdout
-    assert "the setting matters only" in first.gyre("strict-redis").stdout
-    assert COMMAND in first.gyre("join", "n4", "--wait").stderr
-    nodes.wait_until_healthy()
-    lines = first.gyre("status").stdout.splitlines()
-    assert lines[-2].startswith(f"note: {NOTE}")
-    assert lines[-1] == "healthy"
-    assert first.json("bucket", "show", "redis")["strict"] == "off"
-
-    assert first.json("plan", "leave", "n4")["notes"] == []
-    first.gyre("leave", "n4", "--wait")
-    wait_until_in_force(nodes)
+    assert first.client()("SET", "key", "1") == "OK"
+    refusal = "the bucket is strict, so W must be at least 2"
+    for words in ["put", "key", "2"], ["delete", "key"], ["incr", "key"]:
+        assert refusal in first.gyre(*words, "--bucket=redis", "--w=1", code=64).stderr
+    for method, body in ("PUT", "2"), ("DELETE", None):
+        response = first.http(method, "/buckets/redis/keys/key?w=1", body)
+        assert (response.status, refusal in response.text) == (400, True)
+    assert first.client()("INCR", "key") == 2
 
 
-def test_a_node_that_joins_by_itself_logs_the_note_once(cluster):
-    nodes = cluster(3, partitions=16)
-    fourth = nodes.add()
-    (note,) = fourth.json("status")["notes"]
-    until(lambda: note in fourth.log(), "n4 logs the note", seconds=10)
-
-    fourth.restart()
-    nodes.wait_until_healthy()
-    fourth.gyre("strict-redis", "on")
-    nodes.add()
-    assert [node.log().count(NOTE) for node in nodes] == [0, 0, 0, 1, 0]
+def test_a_conditional_write_needs_a_majority_of_the_owners_in_any_bucket(cluster):
+    nodes = cluster(5, partitions=16)
+    first = nodes[0]
+    keys = [f"key{number}" for number in range(30)]
+    owners = {key: set(re.findall(r"\bn\d\b", first.gyre("ring", key).stdout)) for key in keys}
+    key = next(key for key in keys if owners[key] & {"n1", "n2"} == {"n1"})
+    for node in nodes[2:]:
+        node.stop()
+    path = f"/buckets/default/keys/{key}"
+    until(lambda: first.http("DELETE", path).status == 404, "the other owners are declared down")
+    assert first.http("PUT", path, "a", {"If-None-Match": "*"}).status == 503
+    assert "unavailable" in first.gyre("put", key, "a", "--if-absent", code=2).stderr
+    assert first.http("PUT", path, "a").status == 204
+    assert first.http("PUT", path, "b", {"If-Match": first.http("GET", path).headers["ETag"]}).status == 503
+    assert first.http("DELETE", path).status == 204
 
 
 def test_bucket_list_uses_the_words_of_bucket_show(cluster):
@@ -116,8 +140,8 @@ def test_the_advice_for_an_unavailable_key_fits_every_bucket(cluster):
 
 
 def test_each_region_has_its_own_setting(cluster):
-    (eu,) = cluster(1, prefix="eu", region="eu", partitions=8, strict_redis="on")
-    (us,) = cluster(1, prefix="us", region="us", partitions=8)
+    (eu,) = cluster(1, prefix="eu", region="eu", partitions=8)
+    (us,) = cluster(1, prefix="us", region="us", partitions=8, strict_redis="off")
     eu.gyre("region", "add", "us", us.address)
     eu.gyre("bucket", "set", "carts", "ttl=1h")
     eu.gyre("region", "wait")
@@ -125,8 +149,8 @@ def test_each_region_has_its_own_setting(cluster):
     assert [node.json("strict-redis")["strict_redis"] for node in (eu, us)] == [True, False]
 
 
-def test_small_quorums_are_a_problem_as_options_and_a_note_as_properties(cluster):
-    nodes = cluster(3, partitions=16, strict_redis="on")
+def test_small_quorums_weaken_a_database_as_properties_but_not_as_options(cluster):
+    nodes = cluster(3, partitions=16)
     first = nodes[0]
     wait_until_in_force(nodes)
     first.gyre("bucket", "set", "redis:1", "r=1")
@@ -134,13 +158,9 @@ def test_small_quorums_are_a_problem_as_options_and_a_note_as_properties(cluster
     assert "bucket properties override it for 1 Redis database." in note
 
     nodes[2].restart(r=1, w=1)
-    problem = "the default R or W of n3 is below a majority"
-    until(lambda: [problem in text for text in first.json("status")["problems"]] == [True], "the status names n3")
-    assert first.gyre("status", "--check", code=None).code != 0
-    assert problem in first.gyre("strict-redis").stdout
-
-    first.gyre("strict-redis", "off")
     nodes.wait_until_healthy()
+    database, other = (nodes[2].json("bucket", "show", name) for name in ("redis", "carts"))
+    assert (database["strict"], database["r"], database["w"], other["w"]) == ("in_force", 2, 2, 1)
 
 
 def test_a_bucket_is_made_strict_with_one_property(cluster):

@@ -1,8 +1,7 @@
-"""A collection above 32 MiB must stay writable, or the status must say why it is not."""
+"""A collection above 32 MiB must stay writable."""
 
 import json
 
-import pytest
 from harness import is_error, until
 
 REFUSAL = '"big" in redis has exceeded 32 MiB'
@@ -14,10 +13,6 @@ def fill(node):
         assert client("HSET", "big", *(word for n in range(first, first + 100) for word in (n, "v" * 32_000))) == 100
 
 
-def problems(node):
-    return " ".join(node.json("status", code=None)["problems"])
-
-
 def put_properties(node, properties, headers=None):
     headers = {"Content-Type": "application/json"} | (headers or {})
     return node.http("PUT", "/buckets/redis/props", json.dumps({"props": properties}), headers)
@@ -26,9 +21,7 @@ def put_properties(node, properties, headers=None):
 def test_large_collection_stays_writable_after_a_join_and_every_protocol_refuses_to_end_that(cluster):
     nodes = cluster(3, region="eu", partitions=64)
     fill(nodes[0])
-    until(lambda: nodes[0].json("status")["strict"]["strict_redis"], "strict-redis is on")
-    assert "turned strict-redis on, because a collection in redis" in "".join(node.log() for node in nodes)
-    assert "note: strict-redis is on and cannot be turned off" in nodes[1].gyre("status").stdout
+    until(lambda: "note: strict-redis is on and cannot be turned off" in nodes[1].gyre("status").stdout, "status has the note")
     assert REFUSAL in nodes[0].gyre("strict-redis", "off", code=64).stderr
     nodes.add()
     assert nodes[3].client()("HDEL", "big", 0) == 1
@@ -37,7 +30,7 @@ def test_large_collection_stays_writable_after_a_join_and_every_protocol_refuses
     traced = {"traceparent": f"00-{'1' * 32}-{'2' * 16}-01"}
     for node in nodes:
         assert REFUSAL in node.gyre("bucket", "set", "redis", "sloppy=on", code=64).stderr
-        for response in put_properties(node, {"w": 1}), put_properties(node, {"allow_mult": True}, traced):
+        for response in put_properties(node, {"w": 1}), put_properties(node, {"sloppy": True}, traced):
             assert response.status == 400 and "must remain strict" in response.text, response.text
     assert put_properties(nodes[0], {"w": "all"}).status == 204
     assert put_properties(nodes[0], {"w": 2}).status == 204
@@ -61,24 +54,3 @@ def test_large_collection_stays_writable_after_a_join_and_every_protocol_refuses
     remaining = ["strict-redis is on, but bucket properties override it for 1 Redis database. To see them, run 'gyre bucket list'."]
     until(lambda: nodes[0].json("status", code=None)["notes"] == remaining, "no owner has the collection")
     nodes[0].gyre("strict-redis", "off")
-
-
-@pytest.mark.long
-def test_status_names_the_command_that_makes_a_collection_writable_again(cluster):
-    nodes = cluster(3, partitions=64)
-    nodes[0].gyre("bucket", "set", "redis", "sloppy=on")
-    fill(nodes[0])
-    until(lambda: "will become read-only" in problems(nodes[0]), "the status warns before the join")
-    nodes.add(wait=False)
-
-    def is_only_problem():
-        status = nodes[0].json("status", code=None)
-        return ["is read-only, because its bucket allows fallback" in problem for problem in status["problems"]] == [True]
-
-    until(is_only_problem, "the join has ended and the status reports the collection")
-    assert is_error(nodes[0].client()("HDEL", "big", 0), "TOOLARGE")
-    nodes[0].gyre("bucket", "set", "redis", "sloppy=default")
-    until(lambda: "run 'gyre strict-redis on'" in problems(nodes[0]), "the status names the setting")
-    nodes[0].gyre("strict-redis", "on")
-    nodes.wait_until_healthy()
-    assert nodes[0].client()("HDEL", "big", 0) == 1

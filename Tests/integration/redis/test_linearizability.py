@@ -130,7 +130,7 @@ def test_clients_of_one_hot_key_get_no_error(three_nodes, is_long):
 
 
 def test_set_that_was_forwarded_to_a_paused_node_replaces_no_later_write(cluster):
-    nodes = cluster(5, strict_redis="on")
+    nodes = cluster(5)
     wait_until_strict(nodes)
     client = nodes[0].client()
     keys = [f"key{number}" for number in range(200)]

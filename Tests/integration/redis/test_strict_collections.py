@@ -113,7 +113,7 @@ def gyre(nodes, *words, **options):
 
 
 def strict_cluster(cluster, count, **options):
-    nodes = cluster(count, strict_redis="on", partitions=64, **options)
+    nodes = cluster(count, partitions=64, **options)
     until(lambda: nodes[0].json("status")["strict"]["databases_in_force"] == 16, "the guarantee is in force")
     return nodes
 

@@ -25,11 +25,12 @@ class Upgrade:
     def __init__(self, cluster, previous, count):
         self.previous = previous
         self.current = cluster.binary
-        self.nodes = cluster(count, binary=previous, wait=False, strict_redis="on" if count > 3 else None)
+        self.nodes = cluster(count, binary=previous, wait=False)
         self.nodes[0].configure(seed=[node.address for node in self.nodes[1:]])
         self.wait_until_healthy()
         if count > 3:
             # The clients expect to read their own writes, which is not guaranteed if a fallback node counts toward a quorum.
+            self.nodes[0].gyre("strict-redis", "on")
             for bucket in "default", "load":
                 self.nodes[0].gyre("bucket", "set", bucket, "sloppy=off")
         self.cluster_id = cluster_id(self.nodes[0].data)
@@ -153,6 +154,41 @@ def test_rolling_upgrade_and_rollback_lose_no_write(cluster, previous, node_coun
         print(f"{client.name}: {', '.join(f'{count} {what}' for what, count in sorted(client.figures.items()))}")
     problems = [problem for client in clients for problem in client.problems[:10]]
     assert not problems, "\n".join(problems)
+
+
+@pytest.mark.parametrize(
+    ("node_count", "choice", "is_strict"),
+    [(5, None, True), (5, "command", False), (5, "option", False), (3, "command", True), (3, "option", True), (3, "property", True)],
+)
+def test_an_upgrade_makes_the_databases_strict_unless_a_large_cluster_has_chosen_otherwise(
+    cluster, previous, node_count, choice, is_strict
+):
+    nodes = cluster(node_count, binary=previous, partitions=16, strict_redis="off" if choice == "option" else None)
+    if choice == "command":
+        nodes[0].gyre("strict-redis", "off")
+    if choice == "property":
+        nodes[0].gyre("bucket", "set", "redis", "sloppy=on")
+    count = 0
+
+    def increment():
+        nonlocal count
+        for node in nodes:
+            count += 1
+            assert node.client()("INCR", "count") == count
+
+    for node in nodes:
+        increment()
+        node.restart(binary=cluster.binary)
+        nodes.wait_until_healthy()
+    until(lambda: {disk_format(node.data) for node in nodes} == {CURRENT_FORMAT}, "all nodes have adopted the format")
+    wanted = "in_force" if is_strict else "off"
+    until(lambda: {node.json("bucket", "show", "redis")["strict"] for node in nodes} == {wanted}, f"the guarantee is {wanted}")
+    increment()
+
+    nodes[0].gyre("strict-redis", "off")
+    nodes.stop()
+    nodes.start()
+    assert {node.json("bucket", "show", "redis")["strict"] for node in nodes} == {"off"}
 
 
 def test_upgraded_node_without_data_or_seeds_rejoins_nodes_of_the_previous_release(cluster, previous):
