@@ -2,6 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreMessages
 import GyreNode
+import GyreRing
 import GyreStorage
 import NIOCore
 import Testing
