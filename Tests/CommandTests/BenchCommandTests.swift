@@ -40,9 +40,8 @@ struct BenchCommandTests {
             (["--rate", "1000"], true), (["--keys", "100001"], false), (["--value-size", "500000"], false),
         ]
         for (index, (words, loads)) in cases.enumerated() {
-            let result = try await node.gyre(
-                ["bench", "--json", "--keys", "300", "--ops", "20", "--bucket", "b\(index)"] + words
-            ).json
+            let sizes = [["--keys", "300"], ["--ops", "20"]].filter { !words.contains($0[0]) }.flatMap(\.self)
+            let result = try await node.gyre(["bench", "--json", "--bucket", "b\(index)"] + sizes + words).json
             let gets = try #require((result["operations"] as? [String: [String: Any]])?["get"], "\(words)")
             #expect((gets["not_found"] as? Int == 0) == loads, "\(words): \(gets)")
         }

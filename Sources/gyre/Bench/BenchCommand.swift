@@ -30,7 +30,7 @@ struct BenchCommand: AsyncParsableCommand {
             default, 64 clients send 50% gets and 50% puts for 30 seconds. The benchmark overwrites the keys key0, \
             key1, ... in the bucket 'bench', and leaves them there unless you use --clean. In any other bucket, and \
             with --resp, it refuses to overwrite a value that it did not write. Press Ctrl-C to stop early \
-            and print the results so far (exit code 130).
+            and print the results so far (exit code 130). The exit code is 2 if any operation failed.
 
             Examples:
               gyre bench --duration 10s --clean
@@ -104,8 +104,8 @@ struct BenchCommand: AsyncParsableCommand {
     @Option(
         help: ArgumentHelp(
             """
-            Benchmark the Redis-protocol server at this address (Gyre, Redis or Valkey), using GET and SET. Can be \
-            repeated.
+            Benchmark the Redis-protocol server at this address (Gyre, Redis or Valkey), using GET and SET. In cluster \
+            mode, each key goes to its primary. Can be repeated.
             """,
             valueName: "host:port"))
     var resp: [String] = []
@@ -136,11 +136,12 @@ struct BenchCommand: AsyncParsableCommand {
         try await reportingFailures(json: self.cluster.json) {
             // Connect over the network as applications do, not through the admin socket.
             let target = try self.cluster.target(self.resp.isEmpty ? .overNetwork : .never)
-            let settings = try self.settings(target)
+            var settings = try self.settings(target)
             let seeds = try target.peerAddresses()
             // Report problems with the input and output files before the run starts.
             let earlier = try self.compare.map(EarlierBench.init(path:))
             if let out = self.out { try StandardStreams.mayWriteFile(out) }
+            settings.respSlots = await self.slots(settings, target)
             try await self.protectExistingKeys(settings, target)
             var (written, isLoaded) = try await self.loadKeys(settings, seeds)
             let outcome = try await self.execute(settings, seeds, live: !self.cluster.json)
@@ -151,13 +152,12 @@ struct BenchCommand: AsyncParsableCommand {
             written.formUnion(outcome.written)
             try await self.clean(written, settings, seeds)
             if let signal = outcome.signal { throw ExitCode.interrupted(by: signal) }
-            // Fail if no operation succeeded, because a script may check only the exit code and not the report.
-            let tallies = outcome.tallies.values
-            let hasAnswers = tallies.contains { $0.count > $0.notFound || $0.notFound > 0 && isLoaded }
-            if !hasAnswers, !isLoaded || tallies.contains(where: { $0.errorCount > 0 }) {
-                StandardStreams.writeError("gyre: no operation succeeded")
-                throw ExitCode.quorumMissed
+            // A script may check only the exit code and not the report.
+            let (succeeded, failed) = outcome.tallies.totals
+            if failed > 0 {
+                StandardStreams.writeError("gyre: \(failed) of \(countText(succeeded + failed, "operation")) failed")
             }
+            if failed > 0 || !isLoaded { throw ExitCode.quorumMissed }
         }
     }
 
@@ -335,14 +335,16 @@ private final class LiveLine {
         let bound = NIOLoopBound((self, runner), eventLoop: loop)
         self.task = loop.scheduleRepeatedTask(initialDelay: .seconds(1), delay: .seconds(1)) { _ in
             let (line, runner) = bound.value
-            line.print(runner.finished)
+            line.print(runner.tallies.totals)
         }
     }
 
     func stop() { self.task?.cancel() }
 
-    private func print(_ finished: UInt64) {
-        StandardStreams.writeError("\(finished - self.last) operations/s, \(finished) so far")
-        self.last = finished
+    private func print(_ totals: (succeeded: UInt64, failed: UInt64)) {
+        let failures = totals.failed > 0 ? ", \(totals.failed) failed" : ""
+        StandardStreams.writeError(
+            "\(totals.succeeded - self.last) operations/s, \(totals.succeeded) so far\(failures)")
+        self.last = totals.succeeded
     }
 }

@@ -12,16 +12,32 @@ extension BenchCommand {
     private static let signatureBytes = 16
     private static let signature = BenchSettings.value(bytes: Self.signatureBytes)
 
-    /// Fails if the run could replace a value that no benchmark has written.
-    func protectExistingKeys(_ settings: BenchSettings, _ target: ClientTarget) async throws {
-        let replacesValues = self.load || self.workload.readPercent < 100
-        guard replacesValues, !self.overwrite else { return }
+    private func clientOptions(_ target: ClientTarget) -> ClientOptions {
         var options = ClientOptions()
         options.name = "gyre-bench"
         options.tls = target.tls
         options.login = target.login
         options.timeout = max(.seconds(5), self.cluster.timeout.duration)
-        for address in settings.resp { try await self.protectKeys(at: address, settings, options) }
+        return options
+    }
+
+    /// Asks a Redis-protocol server for its slot map, which names all servers that the run can write to.
+    func slots(_ settings: BenchSettings, _ target: ClientTarget) async -> RespSlots {
+        // An error can be ignored, because the next request to the server reports it.
+        guard let address = settings.resp.first,
+            let reply = try? await Self.connect(to: address, self.clientOptions(target)).ask("CLUSTER SLOTS")
+        else { return RespSlots() }
+        return RespSlots(reply, from: address)
+    }
+
+    /// Fails if the run could replace a value that no benchmark has written.
+    func protectExistingKeys(_ settings: BenchSettings, _ target: ClientTarget) async throws {
+        let replacesValues = self.load || self.workload.readPercent < 100
+        guard replacesValues, !self.overwrite else { return }
+        let options = self.clientOptions(target)
+        for address in settings.respSlots.isEmpty ? settings.resp : settings.respSlots.addresses {
+            try await self.protectKeys(at: address, settings, options)
+        }
         guard settings.resp.isEmpty, self.bucket != BenchSettings.defaultBucket else { return }
         let client = try GyreClient(nodes: target.nodes, options: options)
         let remedy = "omit --bucket, or add --overwrite to replace any existing keys"

@@ -16,7 +16,7 @@ struct BenchReport {
 
     /// Successful operations of all kinds per second.
     private var ratePerSecond: Double {
-        Double(self.outcome.tallies.values.reduce(0) { $0 + $1.count }) / self.outcome.seconds
+        Double(self.outcome.tallies.totals.succeeded) / self.outcome.seconds
     }
 
     /// The parameters that must be equal for two results to be comparable.

@@ -44,6 +44,8 @@ struct BenchSettings: Sendable {
     var warmUp = TimeSpan.zero
     /// The Redis-protocol servers to benchmark. If this is empty, the run uses the Gyre protocol.
     var resp: [PeerAddress] = []
+    /// The slot map of those servers at the start, if they are in cluster mode.
+    var respSlots = RespSlots()
 
     /// Whether this run measures the workload, as opposed to loading or deleting keys.
     var isMeasured: Bool { self.loads == nil && self.deletes == nil }
@@ -76,7 +78,7 @@ final class BenchRunner {
     private let settings: BenchSettings
     private let loop: any EventLoop
     private var clients: [RoutedClient] = []
-    private var respClients: [RespBenchConnection] = []
+    private var respClients: [RespBenchClient] = []
     private var random: SeededRandom
     private var chooser: KeyChooser
     private let bucket: ByteBuffer
@@ -123,10 +125,11 @@ final class BenchRunner {
         options.login = settings.login
         let count = settings.ownConnections ? settings.clients : max(1, settings.resp.count)
         if !settings.resp.isEmpty {
-            self.respClients = (0..<count).map {
-                RespBenchConnection(
-                    to: settings.resp[$0 % settings.resp.count], timeout: settings.timeout,
-                    options: options, loop: loop)
+            let routes = RespBenchClient.Routes(settings.respSlots)
+            self.respClients = (0..<count).map { place in
+                RespBenchClient(to: settings.resp[place % settings.resp.count], routes: routes) { [options] in
+                    RespBenchConnection(to: $0, timeout: settings.timeout, options: options, loop: loop)
+                }
             }
             return
         }
@@ -140,7 +143,7 @@ final class BenchRunner {
     func run(_ finish: @escaping (BenchRunner) -> Void, failed: @escaping (any Error) -> Void) {
         self.finish = finish
         guard self.respClients.isEmpty else {
-            return self.respClients[0].ping { answer in
+            return self.respClients[0].first.ping { answer in
                 guard !self.isOver else { return }
                 if case .failed(let reason) = answer {
                     failed(
@@ -175,9 +178,6 @@ final class BenchRunner {
             } catch { failed(error) }
         }
     }
-
-    /// The number of operations finished so far, for the progress line.
-    var finished: UInt64 { self.tallies.values.reduce(0) { $0 + $1.count + $1.errorCount } }
 
     /// Whether the run has ended. Later responses are ignored.
     private var isOver: Bool { self.finish == nil }
@@ -283,8 +283,9 @@ final class BenchRunner {
     /// keys.
     private func insert(_ name: ObjectName, number: UInt64, _ client: Int, _ intended: UInt64) {
         guard self.respClients.isEmpty else {
-            return self.respClients[client % self.respClients.count].setIfAbsent(name.key, self.value) { answer in
-                if case .failed(let code) = answer { return self.done(.insert, .failed(code), client, intended) }
+            let set: RespBenchClient.Command = { $0.setIfAbsent(name.key, self.value, $1) }
+            return self.respClients[client % self.respClients.count].send(name.key, set) { answer in
+                if let code = answer.errorCode { return self.done(.insert, .failed(code), client, intended) }
                 if case .done = answer { self.noteWritten(number) }
                 self.done(.insert, .done, client, intended)
             }
@@ -322,22 +323,21 @@ final class BenchRunner {
 
     /// Runs an operation over the Redis protocol.
     private func submit(_ key: ByteBuffer, _ operation: BenchOperation, _ client: Int, _ intended: UInt64) {
-        let connection = self.respClients[client % self.respClients.count]
+        let server = self.respClients[client % self.respClients.count]
         func finish(_ answer: RespBenchAnswer) {
-            switch answer {
-            case .done: self.done(operation, .done, client, intended)
-            case .nothing: self.done(operation, .notFound, client, intended)
-            case .failed(let code): self.done(operation, .failed(code), client, intended)
-            }
+            if let code = answer.errorCode { return self.done(operation, .failed(code), client, intended) }
+            if case .nothing = answer { return self.done(operation, .notFound, client, intended) }
+            self.done(operation, .done, client, intended)
         }
         switch operation {
-        case .put, .insert: connection.set(key, self.value, finish)
-        case .get: connection.get(key, finish)
-        case .delete: connection.delete(key, finish)
+        case .put, .insert: server.send(key, { $0.set(key, self.value, $1) }, finish)
+        case .get: server.send(key, { $0.get(key, $1) }, finish)
+        case .delete: server.send(key, { $0.delete(key, $1) }, finish)
         case .readModifyWrite:
-            connection.get(key) { answer in
-                if case .failed = answer { return finish(answer) }
-                connection.set(key, self.value, finish)
+            let get: RespBenchClient.Command = { $0.get(key, $1) }
+            server.send(key, get) { answer in
+                guard answer.errorCode == nil else { return finish(answer) }
+                server.send(key, { $0.set(key, self.value, $1) }, finish)
             }
         }
     }

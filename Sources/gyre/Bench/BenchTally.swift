@@ -2,6 +2,13 @@ import GyreBase
 import GyreReports
 import Histogram
 
+extension [BenchOperation: BenchTally] {
+    /// The numbers of successful and of failed operations of all kinds.
+    var totals: (succeeded: UInt64, failed: UInt64) {
+        (self.values.reduce(0) { $0 + $1.count }, self.values.reduce(0) { $0 + $1.errorCount })
+    }
+}
+
 /// The latencies and errors of one kind of operation. Confined to the benchmark's event loop.
 struct BenchTally {
     /// Latencies in microseconds, to three significant digits.

@@ -10,8 +10,19 @@ enum RespBenchAnswer {
     case done
     /// A null reply.
     case nothing
-    /// An error reply, or no reply. The string is the code under which the error is counted.
+    /// `MOVED`, with the server that has the key.
+    case moved(PeerAddress)
+    /// Any other error reply, or no reply. The string is the code under which the error is counted.
     case failed(String)
+
+    /// The code under which the answer is counted as an error; nil for a success.
+    var errorCode: String? {
+        switch self {
+        case .done, .nothing: nil
+        case .moved: "moved"
+        case .failed(let code): code
+        }
+    }
 }
 
 /// A pipelined benchmark connection to a Redis-protocol server. Confined to its event loop.
@@ -209,9 +220,13 @@ final class RespBenchConnection {
             self.input.moveReaderIndex(forwardBy: headBytes + count + 2)
             return .done
         case UInt8(ascii: "-"):
-            let word = String(decoding: line.prefix { $0 != 32 }, as: UTF8.self)
+            let words = String(decoding: line, as: UTF8.self).split(separator: " ")
             self.input.moveReaderIndex(forwardBy: headBytes)
-            return .failed(word.lowercased())
+            // An IPv6 address has no brackets here.
+            guard words.count == 3, words[0] == "MOVED", let colon = words[2].lastIndex(of: ":"),
+                let port = UInt16(words[2][colon...].dropFirst())
+            else { return .failed(words.first?.lowercased() ?? "error") }
+            return .moved(self.address.peer(host: String(words[2][..<colon]), port: port))
         default:
             self.input.moveReaderIndex(forwardBy: headBytes)
             return kind == UInt8(ascii: "_") ? .nothing : .done

@@ -1,9 +1,11 @@
 """The options and the report of gyre bench."""
 
+import signal
 from functools import partial
 
 import pytest
-from harness import served
+from cluster_clients import agreed_map
+from harness import gyre, served, until
 
 SHORT_RUN = "bench", "--keys=9", "--ops=20"
 
@@ -40,11 +42,13 @@ def test_value_size_takes_a_unit(node):
 
 
 def test_keys_of_an_application_are_neither_overwritten_nor_deleted(node):
-    run = *SHORT_RUN, "--bucket=default"
+    run = "bench", "--ops=20", "--bucket=default"
     node.gyre("put", "key1", "mine")
-    for flags in (["--clean"], ["--workload=put"], ["--workload=get", "--load"], ["--workload=d", "--keys=1"]):
-        assert "key1 in bucket default" in node.gyre(*run, *flags, code=64).stderr
+    assert "key1 in bucket default" in node.gyre(*run, "--workload=d", "--keys=1", code=64).stderr
     node.gyre(*run, "--keys=1", "--clean")
+    run = *run, "--keys=9"
+    for flags in (["--clean"], ["--workload=put"], ["--workload=get", "--load"]):
+        assert "key1 in bucket default" in node.gyre(*run, *flags, code=64).stderr
     node.gyre(*run, "--workload=get", "--clean")
     assert node.gyre("keys").stdout == "key1\n" and node.gyre("get", "key1", "--raw").stdout == "mine"
 
@@ -62,9 +66,36 @@ def test_resp_does_not_replace_or_delete_the_keys_of_an_application(node, prefix
     for key in (inside, outside):
         assert served(partial(client, command, key, "mine")) in ("OK", 1)
     before = client("DUMP", inside)
-    assert f"{inside} at " in node.gyre(*run, "--clean", code=64).stderr
+    assert f"{inside} at " in gyre(*run, "--clean", code=64).stderr
     assert client("DUMP", inside) == before
 
-    node.gyre(*run, "--overwrite")
-    node.gyre(*run, "--clean")
+    gyre(*run, "--overwrite")
+    gyre(*run, "--clean")
     assert [client("EXISTS", key) for key in (inside, outside)] == [0, 1]
+
+
+def test_resp_reaches_and_protects_the_keys_of_every_primary(cluster):
+    nodes = cluster(2, replicas=2, partitions=8, resp_cluster="redirect")
+    agreed_map(nodes)
+    runs = [(*SHORT_RUN, f"--resp={node.host}:{node.ports['resp']}", "--timeout=20s") for node in nodes]
+    gyre(*runs[0], "--workload=f")
+    assert len(nodes[0].gyre("keys", "--bucket=redis").stdout.split()) == 9
+    nodes[0].gyre("put", "--bucket=redis", "bench:key0", "mine")
+    for run in runs:
+        assert "bench:key0 at " in gyre(*run, code=64).stderr
+
+
+def test_resp_follows_a_slot_that_moves_during_the_run(cluster):
+    bus_ports = [cluster.port(), cluster.port()]
+    servers = [cluster.redis("--cluster-enabled", "yes", "--cluster-port", port) for port in bus_ports]
+    old, new = (server.client() for server in servers)
+    assert old("CLUSTER", "ADDSLOTSRANGE", 0, 16383) == old("CLUSTER", "MEET", "127.0.0.1", servers[1].port, bus_ports[1]) == "OK"
+    until(lambda: all("cluster_state:ok" in client("CLUSTER", "INFO") for client in (old, new)), "the Redis cluster has formed")
+    words = "--workload=get", "--no-load", "--keys=1", "--rate=100", "--duration=600s", "--timeout=20s", "--json"
+    run = cluster.spawn(cluster.binary, "bench", f"--resp=127.0.0.1:{servers[0].port}", *words)
+    until(lambda: "cmdstat_get" in old("INFO", "commandstats"), "the run has begun")
+    for client in new, old:
+        assert client("CLUSTER", "SETSLOT", old("CLUSTER", "KEYSLOT", "bench:key0"), "NODE", new("CLUSTER", "MYID")) == "OK"
+    until(lambda: "cmdstat_get" in new("INFO", "commandstats"), "the run has followed the slot")
+    run.send_signal(signal.SIGINT)
+    assert run.wait_for_exit() == 130 and '"moved"' not in run.log()
