@@ -373,6 +373,8 @@ package struct Counter: Hashable, Sendable {
 extension Version {
     /// Whether the version may carry a tally: it has control fields and is not a journal.
     package var isCounter: Bool { self.metadata.hasControls && self.journal == nil }
+    /// Whether the version's value is the sum of a counter, as opposed to a value that was put.
+    package var isSum: Bool { self.metadata.has(.summed) }
     /// Whether the version is a delete marker.
     fileprivate var isGone: Bool { self.metadata.isEnding }
 }

@@ -1,4 +1,5 @@
 package import GyreBase
+import GyreMembership
 package import GyreMessages
 import GyreRing
 
@@ -12,6 +13,20 @@ extension ClusterStatus {
 }
 
 extension ClusterRings {
+    /// The names of the dead owners of those partitions that have no running majority, sorted.
+    package var downOwnersWithoutMajority: [String] {
+        let running = self.status.reports.map(\.me)
+        let dead = self.members.filter { $0.liveness == .dead && $0.state != .removed && !running.contains($0.node) }
+        guard !dead.isEmpty, !self.base.members.isEmpty else { return [] }
+        var names = Set<String>()
+        for index in 0..<self.base.options.partitionCount {
+            let owners = self.base.owners(of: PartitionID(index: index))
+            let down = dead.filter { owners.contains($0.node) }
+            if down.count * 2 >= owners.count { names.formUnion(down.map(\.name)) }
+        }
+        return names.sorted()
+    }
+
     /// The number of partitions whose running owners are all catching up. Some of their keys may exist only in hints.
     package var partitionsWithoutCurrentOwner: Int {
         let running = self.status.reports.map(\.me)

@@ -12,6 +12,8 @@ package struct JSONReader {
     private let isStrict: Bool
     /// How many more values may be read. It is negative once the document has exceeded the limit.
     package private(set) var valuesLeft: Int
+    /// The depth at which a value is checked, but returned as its JSON text. The document itself has depth 0.
+    package var unparsedDepth: Int?
     /// How many bytes were read.
     package var offset: Int { self.rest.startIndex }
 
@@ -48,6 +50,14 @@ package struct JSONReader {
     }
 
     private mutating func value(depth: Int) -> JSONText? {
+        guard depth == self.unparsedDepth else { return self.parsedValue(depth: depth) }
+        self.skipSpace()
+        let start = self.rest
+        guard self.parsedValue(depth: depth) != nil else { return nil }
+        return .text(String(decoding: start[..<self.offset], as: UTF8.self))
+    }
+
+    private mutating func parsedValue(depth: Int) -> JSONText? {
         self.valuesLeft -= 1
         guard depth <= Self.depthMax, self.valuesLeft >= 0 else { return nil }
         if self.take("\"") { return self.text().map(JSONText.text) }

@@ -12,6 +12,9 @@ struct CSVReader {
     /// Whether the header has spaces around its delimiters. If so, such spaces are trimmed from all cells.
     private var isPadded = false
     private var hasUnguarded = false
+    private var hasSkippedRowNumber = false
+    /// Whether the first row of a file without a header has yet to show the delimiter.
+    private var needsDelimiter = false
     /// Notes for the user about how the file was interpreted.
     private(set) var notes: [String] = []
 
@@ -19,19 +22,28 @@ struct CSVReader {
     /// text that a spreadsheet would convert (see `SpreadsheetText`).
     private var isExport: Bool { self.style.keyColumn == nil && self.columns.contains("base64") }
 
+    private var delimiters: [UInt8] {
+        self.style.isPostgresText ? [UInt8(ascii: "\t")] : self.style.delimiter.map { [$0] } ?? Array(",;\t|".utf8)
+    }
+
     /// Finds the header line, and detects the delimiter from it.
     init(_ lines: inout LineReader, _ style: TableStyle) throws {
         self.style = style
         let wanted = style.keyColumn.map { [$0.lowercased()] } ?? ["key", "value"]
+        if let columns = style.columns {
+            guard self.adopt(columns, ifTheyInclude: wanted) else {
+                throw TableError("--columns must name \(self.wantedText(wanted))")
+            }
+            self.needsDelimiter = true
+            try self.checkColumns()
+            return
+        }
         while lines.number < Self.titleLinesMax, let line = try lines.next() {
-            for delimiter in style.delimiter.map({ [$0] }) ?? Array(",;\t|".utf8) {
+            for delimiter in self.delimiters {
                 (self.delimiter, self.isPadded) = (delimiter, true)
                 guard let cells = try? self.cells(line, more: { _ in nil }).cells,
-                    cells.count(where: { !$0.isEmpty }) > 1
+                    self.adopt(cells, ifTheyInclude: wanted)
                 else { continue }
-                let names = cells.map { $0.split(whereSeparator: \.isWhitespace).joined(separator: " ").lowercased() }
-                guard wanted.allSatisfy(names.contains) else { continue }
-                self.columns = style.keyColumn == nil ? names.map { $0.replacing(" ", with: "_") } : cells
                 self.isPadded = false
                 self.isPadded = (try? self.cells(line) { _ in nil }.cells) != cells
                 if self.isPadded {
@@ -44,10 +56,36 @@ struct CSVReader {
                 return
             }
         }
-        let hint =
-            style.keyColumn == nil
-            ? "; to import a file with other columns, use --key-column NAME" : " and at least one other"
-        throw TableError("found no header with the columns \(wanted.joined(separator: " and "))\(hint)", line: 1)
+        throw TableError(
+            "found no header with \(self.wantedText(wanted)); if the file has no header, use --columns NAME,NAME"
+        ).at("line 1")
+    }
+
+    private func wantedText(_ wanted: [String]) -> String {
+        self.style.keyColumn == nil
+            ? "the columns key and value; to import a file with other columns, use --key-column NAME"
+            : "the column \(TableError.quote(wanted[0])) and at least one other"
+    }
+
+    /// Takes `cells` as the names of the columns. Returns false if they are not a header with the `wanted` columns.
+    private mutating func adopt(_ cells: [String], ifTheyInclude wanted: [String]) -> Bool {
+        let names = cells.map { $0.split(whereSeparator: \.isWhitespace).joined(separator: " ").lowercased() }
+        let namedCount = cells.count { !$0.isEmpty }
+        let isHeader =
+            wanted == [""] ? cells.first == "" && namedCount > 0 : namedCount > 1 && wanted.allSatisfy(names.contains)
+        guard isHeader else { return false }
+        self.columns = self.style.keyColumn == nil ? names.map { $0.replacing(" ", with: "_") } : cells
+        return true
+    }
+
+    /// Chooses the first delimiter that gives `line` a cell for each column.
+    private mutating func detectDelimiter(in line: LineReader.Line) {
+        self.needsDelimiter = false
+        for delimiter in self.delimiters {
+            self.delimiter = delimiter
+            if (try? self.cells(line) { _ in nil })?.cells.count == self.columns.count { return }
+        }
+        self.delimiter = self.delimiters[0]
     }
 
     private func checkColumns() throws {
@@ -63,6 +101,7 @@ struct CSVReader {
 
     /// Parses the row that begins with `line`. Returns nil for an empty row.
     mutating func object(from line: LineReader.Line, _ lines: inout LineReader) throws -> JSONText? {
+        if self.needsDelimiter { self.detectDelimiter(in: line) }
         let (cells, isEnded) = try self.cells(line) { try lines.next(after: $0) }
         guard !line.bytes.allSatisfy({ $0 == Self.space || $0 == self.delimiter }),
             cells.contains(where: { !$0.isEmpty })
@@ -74,35 +113,51 @@ struct CSVReader {
             )
         }
         guard !cells.elementsEqual(self.columns, by: { $0.lowercased() == $1.lowercased() }) else {
-            throw TableError("the header is repeated; remove this line")
+            let advice = self.style.columns == nil ? "remove this line" : "omit --columns"
+            throw TableError("the header is repeated; \(advice)")
         }
         guard isEnded || !self.isExport || self.columns.last != "siblings" || cells.last != "" else {
             throw TableError("the last row has an empty siblings cell and no line break; the file may be truncated")
         }
         if !isEnded { self.notes.append("the last line has no line break; check that the file is not truncated") }
-        var fields: [(String, String)] = []
-        for (place, cell) in cells.enumerated() {
-            if place < self.columns.count, !self.columns[place].isEmpty {
-                fields.append((self.columns[place], self.unguarded(cell, in: lines.number)))
-            } else if !cell.isEmpty {
-                throw TableError(
-                    "cell \(place + 1) has no column in the header; put quotation marks around "
-                        + "text that contains the delimiter"
-                )
-            }
-        }
+        var fields = try self.fields(of: cells, in: lines.number)
         guard self.style.keyColumn == nil else { return .object(fields.map { ($0, .text($1)) }) }
-        let coded = fields.first { $0.0 == "base64" }?.1.split(separator: " ", maxSplits: 4).map(String.init) ?? []
-        if let other = coded.first(where: { !TableRow.names.prefix(4).contains($0) }) {
-            throw TableError(
-                "base64: \(TableError.quote(other)) is not one of the columns key, value, content_type and metadata")
+        let coded = fields.first { $0.0 == "base64" }?.1.split(separator: " ", maxSplits: 5).map(String.init) ?? []
+        if let other = coded.first(where: { !TableRow.spelledNames.contains($0) }) {
+            let names = TableRow.spelledNames.joined(separator: ", ")
+            throw TableError("base64: \(TableError.quote(other)) is not one of the columns \(names)")
         }
         fields.removeAll { $0 == "base64" || $1.isEmpty && $0 != "value" }
         return .object(fields.map { (coded.contains($0) ? $0 + Spelling.suffix : $0, .text($1)) })
     }
 
+    /// Pairs the cells with their columns. pandas and R write row numbers or row names in an unnamed first column.
+    private mutating func fields(of cells: [String], in line: Int) throws -> [(String, String)] {
+        var fields: [(String, String)] = []
+        for (place, cell) in cells.enumerated() {
+            if place < self.columns.count, !self.columns[place].isEmpty || place == 0 && self.style.keyColumn == "" {
+                fields.append((self.columns[place], self.unguarded(cell, in: line)))
+            } else if place == 0, UInt64(cell) != nil {
+                if !self.hasSkippedRowNumber {
+                    self.notes.append("the unnamed first column is skipped as row numbers; --key-column '' uses it")
+                }
+                self.hasSkippedRowNumber = true
+            } else if !cell.isEmpty {
+                let advice =
+                    place == 0
+                    ? "name that column, or use it as the key with --key-column ''"
+                    : "put quotation marks around text that contains the delimiter"
+                throw TableError("cell \(place + 1) has no column in the header; \(advice)")
+            }
+        }
+        return fields
+    }
+
     private mutating func unguarded(_ cell: String, in line: Int) -> String {
-        guard !self.style.isPlain, let text = SpreadsheetText.unguarded(cell) else { return cell }
+        // Only a file with the columns of an export can have the apostrophes that an export adds.
+        guard !self.style.isPlain, !self.style.isPostgresText, self.style.keyColumn == nil,
+            let text = SpreadsheetText.unguarded(cell)
+        else { return cell }
         if !self.hasUnguarded, !self.isExport {
             self.notes.append(
                 "line \(line): the leading apostrophe is removed from \(TableError.quote(cell)) and "
@@ -119,6 +174,10 @@ struct CSVReader {
         cells: [String], isEnded: Bool
     ) {
         var (line, rest, bytes, cells) = (first, first.bytes[...], 0, [String]())
+        guard !self.style.isPostgresText else {
+            try PostgresText.forEachCell(of: first.bytes) { try self.append($0, to: &cells) }
+            return (cells, !first.end.isEmpty)
+        }
         repeat {
             var cell: [UInt8] = []
             if self.isPadded { rest = rest.drop { $0 == Self.space } }
@@ -144,15 +203,19 @@ struct CSVReader {
                 rest = rest.dropFirst(cell.count)
                 while self.isPadded, cell.last == Self.space { cell.removeLast() }
             }
-            guard let text = String(validating: cell, as: UTF8.self), !cell.contains(0) else {
-                throw self.style.encoding.mismatch
-            }
-            guard cells.count < Self.columnsMax else {
-                throw TableError("too large: a row can have at most \(Self.columnsMax) cells")
-            }
-            cells.append(text)
+            try self.append(cell, to: &cells)
         } while rest.popFirst() != nil
         return (cells, !line.end.isEmpty)
+    }
+
+    private func append(_ cell: [UInt8], to cells: inout [String]) throws {
+        guard let text = String(validating: cell, as: UTF8.self), !cell.contains(0) else {
+            throw self.style.encoding.mismatch
+        }
+        guard cells.count < Self.columnsMax else {
+            throw TableError("too large: a row can have at most \(Self.columnsMax) cells")
+        }
+        cells.append(text)
     }
 
     /// Reads quoted text into `cell`. Returns false if the line ends before the closing quotation mark.

@@ -80,9 +80,11 @@ extension JSONText {
     /// The maximum number of values in a document. It exceeds what the largest collection needs.
     private static let valuesMax = 1 << 25
 
-    /// Parses a document. Numbers are kept as text, so that no digits are lost.
-    init(document bytes: [UInt8], isStrict: Bool = false) throws {
+    /// Parses a document. Numbers are kept as text, so that no digits are lost. The values at `unparsedDepth` are kept
+    /// as their JSON text.
+    init(document bytes: [UInt8], isStrict: Bool = false, unparsedDepth: Int? = nil) throws {
         var reader = JSONReader(bytes, keepsDigits: true, isStrict: isStrict, valuesMax: Self.valuesMax)
+        reader.unparsedDepth = unparsedDepth
         guard let value = reader.document() else {
             if reader.valuesLeft < 0 { throw TableError("too large: the JSON has more than \(Self.valuesMax) values") }
             throw TableError(

@@ -20,7 +20,16 @@ package enum TableFormat: String, CaseIterable, Sendable {
 
 /// The format of a file and its options.
 package struct TableStyle: Sendable {
+    /// The bucket of a row if neither the row nor the user names one.
+    package static let defaultBucket = "default"
+
     let format: TableFormat
+    /// The bucket that the user has chosen.
+    package var bucket: String?
+    /// The names of the columns of a CSV file that has no header.
+    package var columns: [String]?
+    /// Whether a file that is read has the text format of PostgreSQL's `COPY` instead of CSV.
+    package var isPostgresText = false
     /// The CSV delimiter. If nil, it is detected from the header when reading, and is a comma when writing.
     package var delimiter: UInt8?
     /// Whether to use plain CSV, without the apostrophes and the byte order mark that spreadsheets need.
@@ -40,11 +49,18 @@ package struct TableReader {
     private var csv: CSVReader?
     /// The line number of each key seen so far, by the key's hash. The dictionary is never iterated.
     private var seen: [UInt128: Int] = [:]
-    /// The line on which the last row read begins.
-    package private(set) var line = 0
+    /// The number of the line on which the last row read begins, or the number of that row among `records`.
+    private var line = 0
+    /// The remaining records of a file that is one JSON document; nil for any other file.
+    private var records: ArraySlice<String>?
 
     /// Notes for the user about how the file was interpreted.
     package var notes: [String] { self.csv?.notes ?? [] }
+
+    private var unit: String { self.records == nil ? "line" : "record" }
+
+    /// Adds the place of the last row read to an error.
+    package func placed(_ error: TableError) -> TableError { error.at("\(self.unit) \(self.line)") }
 
     /// `more` returns the next chunk of the file, or an empty buffer at the end.
     package init(_ style: TableStyle, more: @escaping () throws -> ByteBuffer) throws {
@@ -52,7 +68,7 @@ package struct TableReader {
         self.lines = try LineReader(style.encoding, more: more)
         guard style.format == .csv else { return }
         do { self.csv = try CSVReader(&self.lines, style) } catch let error as TableError {
-            throw error.at(self.lines.number)
+            throw error.at("line \(max(1, self.lines.number))")
         }
     }
 
@@ -63,15 +79,25 @@ package struct TableReader {
         do {
             guard let first = try self.row() else { return nil }
             var name: String { "the key \(TableError.quote(String(buffer: first.key)))" }
+            let chosen = ByteBuffer(string: self.style.bucket ?? TableStyle.defaultBucket)
+            let bucket = first.bucket ?? chosen
+            guard bucket == chosen || self.style.bucket == nil else {
+                throw TableError(
+                    "\(name) belongs to the bucket \(TableError.quote(String(buffer: bucket))); omit --bucket to "
+                        + "import each row into the bucket that it names")
+            }
             let digest =
-                UInt128(StableHash.xxh3(first.key, seed: 0)) << 64 | UInt128(UInt(bitPattern: first.key.hashValue))
+                UInt128(StableHash.xxh3(first.key, seed: StableHash.xxh3(bucket, seed: 0))) << 64
+                | UInt128(UInt(bitPattern: first.key.hashValue))
             if let earlier = self.seen.updateValue(self.line, forKey: digest) {
-                throw TableError("\(name) already appears on line \(earlier)")
+                throw TableError("\(name) already appears \(self.records == nil ? "on" : "in") \(self.unit) \(earlier)")
             }
             var rows = [first]
             var bytes = first.storedBytes
             while rows.count < first.siblings {
-                guard let row = try self.row(), row.key == first.key, row.siblings == first.siblings else {
+                guard let row = try self.row(), row.key == first.key, row.bucket == first.bucket,
+                    row.siblings == first.siblings
+                else {
                     throw TableError("sibling \(rows.count + 1) of \(first.siblings) of \(name) is missing")
                 }
                 rows.append(row)
@@ -82,11 +108,16 @@ package struct TableReader {
                 }
             }
             return rows
-        } catch let error as TableError { throw error.at(self.line) }
+        } catch let error as TableError { throw self.placed(error) }
     }
 
     private mutating func row() throws -> TableRow? {
         while true {
+            if self.records != nil {
+                guard let record = self.records?.popFirst() else { return nil }
+                self.line += 1
+                return try self.row(try self.object(Array(record.utf8)), document: record)
+            }
             self.line = self.lines.number + 1
             guard let line = try self.lines.next() else { return nil }
             guard line.bytes.contains(where: { $0 != 32 && $0 != 9 }) else { continue }
@@ -97,13 +128,49 @@ package struct TableReader {
                 continue
             }
             guard let text = String(validating: line.bytes, as: UTF8.self) else { throw self.style.encoding.mismatch }
-            guard line.bytes.first(where: { $0 > 32 }) == UInt8(ascii: "{") else {
-                throw TableError("each line must be one JSON object; to convert a JSON array, use jq -c '.[]'")
+            if self.seen.isEmpty, let records = try self.wholeDocument(beginningWith: line) {
+                self.records = records[...]
+                self.line = 0
+                continue
             }
-            // With a key column, the line is stored as `application/json`, so it must be strictly valid JSON.
-            let object = try JSONText(document: line.bytes, isStrict: self.style.keyColumn != nil)
-            return try self.row(object, document: text)
+            return try self.row(try self.object(line.bytes), document: text)
         }
+    }
+
+    private func object(_ bytes: [UInt8]) throws -> JSONText {
+        guard bytes.first(where: { $0 > 32 }) == UInt8(ascii: "{") else {
+            throw TableError("each \(self.unit) must be one JSON object")
+        }
+        // With a key column, the object is stored as `application/json`, so it must be strictly valid JSON.
+        return try JSONText(document: bytes, isStrict: self.style.keyColumn != nil)
+    }
+
+    /// Returns the records of a file that is one JSON document, or nil if `line` is the first of JSON Lines.
+    private mutating func wholeDocument(beginningWith line: LineReader.Line) throws -> [String]? {
+        if line.bytes.first(where: { $0 > 32 }) == UInt8(ascii: "[") {
+            return try JSONRecords.array(from: line, &self.lines)
+        }
+        guard let column = self.style.keyColumn else { return nil }
+        let fields = try self.object(line.bytes).pairs()
+        guard case .object = fields[try Self.place(of: column, in: fields)].1.withoutMongoType,
+            let records = try JSONRecords.columns(in: line.bytes)
+        else { return nil }
+        while let next = try self.lines.next() {
+            guard next.bytes.allSatisfy({ $0 <= 32 }) else { throw Self.compoundKey(column) }
+        }
+        return records
+    }
+
+    private static func place(of column: String, in fields: [(String, JSONText)]) throws -> Int {
+        guard
+            let index = fields.firstIndex(where: { $0.0 == column })
+                ?? fields.firstIndex(where: { $0.0.lowercased() == column.lowercased() })
+        else { throw TableError("\(TableError.quote(column)) is missing") }
+        return index
+    }
+
+    private static func compoundKey(_ column: String) -> TableError {
+        TableError("\(TableError.quote(column)) is an object, but a key must be a string or a number")
     }
 
     /// Converts an object to a row. With a key column, a JSON line is stored unchanged, and the other cells of a CSV
@@ -111,11 +178,9 @@ package struct TableReader {
     private func row(_ object: JSONText, document: String?) throws -> TableRow {
         guard let column = self.style.keyColumn else { return try TableRow(object) }
         var fields = try object.pairs()
-        guard
-            let place = fields.firstIndex(where: { $0.0 == column })
-                ?? fields.firstIndex(where: { $0.0.lowercased() == column.lowercased() })
-        else { throw TableError("\(TableError.quote(column)) is missing") }
-        let key = ("key", fields.remove(at: place).1)
+        let place = try Self.place(of: column, in: fields)
+        let key = ("key", fields.remove(at: place).1.withoutMongoType)
+        if case .object = key.1 { throw Self.compoundKey(column) }
         guard let document else {
             return try TableRow(.object([key, ("type", .text("hash")), ("value", .object(fields))]))
         }

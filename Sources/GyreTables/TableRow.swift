@@ -5,17 +5,21 @@ package import GyreRedis
 import GyreReports
 package import NIOCore
 
-/// An error in a table file, with a human-readable cause and an optional line number.
+/// An error in a table file, with a human-readable cause and an optional place in the file.
 package struct TableError: Error, Equatable, CustomStringConvertible {
     private let cause: String
-    private let line: Int?
+    private var place: String?
 
-    package init(_ cause: String, line: Int? = nil) { (self.cause, self.line) = (cause, line) }
+    package init(_ cause: String) { self.cause = cause }
 
-    package var description: String { self.line.map { "line \($0): \(self.cause)" } ?? self.cause }
+    package var description: String { self.place.map { "\($0): \(self.cause)" } ?? self.cause }
 
-    /// Adds the line number, unless the error already has one.
-    func at(_ line: Int) -> TableError { TableError(self.cause, line: self.line ?? line) }
+    /// Adds a place such as `line 7`, unless the error already has one.
+    func at(_ place: String) -> TableError {
+        var error = self
+        error.place = self.place ?? place
+        return error
+    }
 
     /// Quotes the start of a text from the file on one line, for an error message.
     static func quote(_ text: String) -> String {
@@ -26,8 +30,12 @@ package struct TableError: Error, Equatable, CustomStringConvertible {
 
 /// One value of a key: a line of JSON Lines, or a row of CSV (docs/using/from-redis.md#json-lines-and-csv).
 package struct TableRow: Sendable {
-    /// The fields that a row may have. The first four may be in Base64.
-    static let names = ["key", "value", "content_type", "metadata", "type", "expires_at", "ttl", "siblings"]
+    /// The fields that may be in Base64.
+    static let spelledNames = ["bucket", "key", "value", "content_type", "metadata"]
+    /// The fields that a row may have.
+    static let names = Self.spelledNames + ["type", "expires_at", "ttl", "siblings"]
+    /// The `expires_at` of a permanent key.
+    private static let never = "never"
 
     package let key: ByteBuffer
     package let value: RedisValue
@@ -37,21 +45,23 @@ package struct TableRow: Sendable {
     package var expiry: UInt64?
     /// An alternative to `expiry`: the TTL in milliseconds, counted from the import.
     package var ttl: UInt64?
+    /// Whether the key must not get the bucket's default TTL.
+    package var isPermanent = false
+    /// The UTF-8 name of the key's bucket, if the row states it.
+    package var bucket: ByteBuffer?
     /// The number of rows that this key has.
     var siblings = 1
 
-    /// Converts a record to one row per sibling as of `now`, oldest first. If the latest sibling is a counter or a
-    /// collection, the siblings of its type are merged into its row.
+    /// Converts a record to one row per sibling as of `now`, oldest first. Siblings that a reader sees as one value
+    /// share a row: the sums of a counter, or the collections of the latest sibling's type.
     package static func rows(of key: ByteBuffer, _ record: Siblings, at now: UInt64) throws -> [TableRow] {
-        guard let last = record.versions.max(by: { ($0.time, $0.dot) < ($1.time, $1.dot) }) else { return [] }
-        let merges = last.collectionKind != nil || last.isCounter
-        let others = record.versions.filter {
-            $0.dot != last.dot
-                && !(merges && $0.collectionKind == last.collectionKind && ($0.collectionKind != nil || $0.isCounter))
+        guard let joined = record.showingLatest().versions.first else { return [] }
+        func isJoined(_ version: Version) -> Bool {
+            version.collectionKind == joined.collectionKind
+                && (joined.collectionKind != nil || joined.isSum && version.isSum)
         }
-        let shown =
-            others.sorted { ($0.time, $0.dot) < ($1.time, $1.dot) }
-            + (merges ? record.showingLatest().versions : [last])
+        var shown = record.versions.filter { !isJoined($0) }.sorted { ($0.time, $0.dot) < ($1.time, $1.dot) }
+        if shown.count < record.versions.count { shown.append(joined) }
         var rows = try shown.filter { !$0.metadata.isEnding }.compactMap { version -> TableRow? in
             let expiry = version.expiry?.milliseconds
             guard version.collectionKind != nil else {
@@ -86,9 +96,11 @@ package struct TableRow: Sendable {
         func field(_ name: String, _ make: (Spelling) throws -> JSONText) throws -> (String, JSONText) {
             do { return (name, try make(spelling)) } catch { return (name + Spelling.suffix, try make(.base64)) }
         }
-        var fields = [try field("key") { try $0.json(self.key) }, ("type", .text(self.value.type))]
+        var fields = try self.bucket.map { bucket in [try field("bucket") { try $0.json(bucket) }] } ?? []
+        fields += [try field("key") { try $0.json(self.key) }, ("type", .text(self.value.type))]
         fields.append(try field("value") { try self.value.json($0, at: now) })
         if let expiry = self.expiry { fields.append(("expires_at", .text(MomentText.text(expiry)))) }
+        if self.isPermanent { fields.append(("expires_at", .text(Self.never))) }
         if self.metadata.contentType.readableBytes > 0 {
             fields.append(try field("content_type") { try $0.json(self.metadata.contentType) })
         }
@@ -103,7 +115,7 @@ package struct TableRow: Sendable {
 }
 
 extension TableRow {
-    private static let allNames = Self.names + Self.names.prefix(4).map { $0 + Spelling.suffix }
+    private static let allNames = Self.names + Self.spelledNames.map { $0 + Spelling.suffix }
 
     /// Parses a row that `fields` produced or that was written by hand.
     init(_ object: JSONText) throws {
@@ -121,14 +133,27 @@ extension TableRow {
         guard self.metadata.isEmpty || type == "string" else {
             throw TableError("content_type and metadata are allowed only for the type string")
         }
-        self.expiry = try fields.optional("expires_at") { try MomentText.read($0.string()) }
-        self.ttl =
-            try fields.optional("ttl") { try $0.string() == "-1" ? nil : $0.number(in: 1...1 << 40) * 1_000 } ?? nil
-        guard self.expiry == nil || self.ttl == nil else {
-            throw TableError("only one of ttl and expires_at can be given")
+        try self.readLifetime(fields)
+        self.bucket = try fields.spelled("bucket") { json, spelling in
+            let name = try spelling.bytes(json)
+            guard (1...ObjectName.bucketBytesMax).contains(name.readableBytes),
+                String(validating: name.readableBytesView, as: UTF8.self) != nil
+            else { throw TableError("a bucket name must be 1 to \(ObjectName.bucketBytesMax) bytes of UTF-8") }
+            return name
         }
         self.siblings = Int(
             try fields.optional("siblings") { try $0.number(in: 1...UInt64(Siblings.siblingsDecodedMax)) } ?? 1)
+    }
+
+    private mutating func readLifetime(_ fields: Fields) throws {
+        let expiry = try fields.optional("expires_at") { try $0.string() }
+        let ttl = try fields.optional("ttl") { try $0.string() }
+        guard expiry == nil || ttl == nil else { throw TableError("only one of ttl and expires_at can be given") }
+        // Redis reports a TTL of -1 for a key without an expiry.
+        self.isPermanent = expiry == Self.never || ttl == "-1" || ttl == "-1.0"
+        guard !self.isPermanent else { return }
+        self.expiry = try fields.optional("expires_at") { try MomentText.read($0.string()) }
+        self.ttl = try fields.optional("ttl") { try $0.number(in: 1...1 << 40) * 1_000 }
     }
 
     private static func metadata(_ fields: Fields) throws -> VersionMetadata {

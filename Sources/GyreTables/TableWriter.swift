@@ -5,9 +5,6 @@ package import NIOCore
 package struct TableWriter {
     /// The maximum number of characters that Excel keeps in a cell.
     package static let cellLengthMax = 32_767
-    private static let columns = [
-        "key", "type", "value", "expires_at", "content_type", "metadata", "base64", "siblings",
-    ]
     private static let quote = UInt8(ascii: "\"")
 
     /// The buffered output. The caller drains it.
@@ -15,13 +12,17 @@ package struct TableWriter {
     /// How many cells were too long for a spreadsheet.
     package private(set) var longCells = 0
     private let style: TableStyle
+    private let columns: [String]
 
-    /// Begins a file.
-    package init(_ style: TableStyle) {
+    /// Begins a file. With `namesBuckets`, every row must have a bucket.
+    package init(_ style: TableStyle, namesBuckets: Bool = false) {
         self.style = style
+        self.columns =
+            (namesBuckets ? ["bucket"] : [])
+            + ["key", "type", "value", "expires_at", "content_type", "metadata", "base64", "siblings"]
         guard style.format == .csv else { return }
         if !style.isPlain { self.bytes.writeBytes(LineReader.mark) }
-        self.bytes.writeBytes(Self.columns.map(\.utf8).joined(separator: [self.delimiter]))
+        self.bytes.writeBytes(self.columns.map(\.utf8).joined(separator: [self.delimiter]))
         self.bytes.writeString("\r\n")
     }
 
@@ -46,7 +47,7 @@ package struct TableWriter {
         // The last cell is never empty, so that a truncated row can be detected.
         cells["siblings"] = "\(row.siblings)"
         cells["base64"] = coded.isEmpty ? nil : coded.joined(separator: " ")
-        for (place, column) in Self.columns.enumerated() {
+        for (place, column) in self.columns.enumerated() {
             if place > 0 { self.bytes.writeInteger(self.delimiter) }
             if let cell = cells[column] { self.write(cell) }
         }

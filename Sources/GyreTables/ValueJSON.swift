@@ -7,6 +7,9 @@ import NIOCore
 
 /// Values as JSON.
 extension RedisValue {
+    /// The type of a hash field that has been incremented. A Riak map shows it as a counter and not as a register.
+    private static let counter = "counter"
+
     /// The name of the type, as the Redis command `TYPE` reports it.
     var type: String {
         if case .collection(let members) = self { StoredCollection.Kind(members.kind).rawValue } else { "string" }
@@ -38,7 +41,9 @@ extension RedisValue {
             return Int64(score.text).map(JSONText.integer) ?? (score.isFinite ? .number(score) : .text(score.text))
         }
         let json = try spelling.json(value)
-        return all.end(of: name).map { .object([("value", json), ("expires_at", .text(MomentText.text($0)))]) } ?? json
+        var details: [(String, JSONText)] = all.isNumber(name) ? [("type", .text(Self.counter))] : []
+        if let end = all.end(of: name) { details.append(("expires_at", .text(MomentText.text(end)))) }
+        return details.isEmpty ? json : .object([("value", json)] + details)
     }
 
     init(_ json: JSONText, type: String, _ spelling: Spelling) throws {
@@ -68,10 +73,7 @@ extension RedisValue {
         case .hash, .sorted:
             for (name, json) in try json.pairs() where all.bytes <= Siblings.restoredBytesMax {
                 do {
-                    let (value, end) = try Self.member(json, of: kind, spelling)
-                    guard all.put(try spelling.bytes(.text(name)), value, until: end) else {
-                        throw TableError("the member appears twice")
-                    }
+                    try Self.add(json, named: try spelling.bytes(.text(name)), to: &all, spelling)
                 } catch { throw TableError("\(TableError.quote(name)): \(error)") }
             }
         }
@@ -79,24 +81,39 @@ extension RedisValue {
             throw TableError("too large: an imported collection can be at most \(Siblings.restoredBytesMax >> 20) MiB")
         }
         guard !all.isEmpty else { throw TableError("a \(type) must have at least one member") }
+        // This turns increments into initial values, which are not added up if a retried write is stored twice.
+        if all.hasNumbers { all = all.anew }
         all.settle()
         self = .collection(all)
     }
 
-    private static func member(_ json: JSONText, of kind: Collection.Kind, _ spelling: Spelling) throws -> (
-        ByteBuffer, UInt64?
-    ) {
-        guard kind == .hash else {
+    /// Adds a member to a hash or a sorted set.
+    private static func add(_ json: JSONText, named name: ByteBuffer, to all: inout Collection, _ spelling: Spelling)
+        throws
+    {
+        guard all.value(of: name, at: 0) == nil else { throw TableError("the member appears twice") }
+        guard all.kind == .hash else {
             guard let score = Double(text: try Spelling.text.bytes(json)) else {
                 throw TableError("the score is not a number")
             }
-            return (ByteBuffer(string: score.text), nil)
+            all.put(name, ByteBuffer(string: score.text))
+            return
         }
-        guard case .object = json else { return (try spelling.bytes(json), nil) }
-        let fields = try Fields(json, among: ["value", "expires_at"])
-        return (
-            try fields.required("value", spelling.bytes),
-            try fields.required("expires_at") { try MomentText.read($0.string()) }
-        )
+        guard case .object = json else {
+            all.put(name, try spelling.bytes(json))
+            return
+        }
+        let fields = try Fields(json, among: ["value", "type", "expires_at"])
+        let value = try fields.required("value", spelling.bytes)
+        let end = try fields.optional("expires_at") { try MomentText.read($0.string()) }
+        guard let type = try fields.optional("type", { try $0.string() }) else {
+            all.put(name, value, until: end)
+            return
+        }
+        guard type == Self.counter, let number = Counter.number(value) else {
+            throw TableError("the type of a field can only be counter, and its value must then be an integer")
+        }
+        all.add(number, to: name, at: 0)
+        if end != nil { all.expire(name, at: end, now: 0) }
     }
 }

@@ -9,7 +9,7 @@ struct TableTests {
         {"key":"a","type":"string","value":"=1,\"é\"\n😀","expires_at":"2099-02-28T23:59:59.001Z"}
         {"key_base64":"/w==","type":"list","value_base64":["AA==","","AA=="]}
         {"key":"007","type":"set","value":["a","b"]}
-        {"key":"h","type":"hash","value":{"f":"1","g":{"value":"2","expires_at":"9000000000000000"}}}
+        {"key":"h","type":"hash","value":{"f":"1","g":{"value":"2","expires_at":"9000000000000000"},"n":{"value":"-3","type":"counter"}},"expires_at":"never"}
         {"key":"z","type":"zset","value":{"a":"-inf","b":0.1,"c":3}}
         {"key":"x","type":"stream","value":{"entries":[{"id":"1-1","fields":["f","v"]}],"last_id":"2-0","max_deleted_id":"2-0","entries_added":2,"groups":[{"name":"g","last_id":"1-1","entries_read":1,"consumers":[{"name":"c","seen_at":5,"active_at":null}],"pending":[{"id":"1-1","consumer":"c","delivered_at":4,"deliveries":1}]}]}}
         {"key":"s","type":"string","value":"","content_type":"text/plain","metadata":{"by":"me"},"siblings":2}
@@ -80,7 +80,7 @@ struct TableTests {
 
     @Test(arguments: [
         "key,value\na,\"1,5\"\n", "\u{FEFF}Key;Value\r\n;\r\n\r\na;1,5", "Prices, 2030\n\nvalue\tkey\n1,5\ta\n",
-        "sep=|\nkey|value||\na|'1,5||\n", "key, value\na, \"1,5\" \n", "key,value,ttl\na,\"1,5\",-1\n\u{1A}",
+        "sep=|\nkey|value||\na|'1,5||\n", "key, value\na, \"1,5\" \n", "key,value,ttl\na,\"1,5\",\n\u{1A}",
     ])
     func filesAsPeopleSaveThem(file: String) throws {
         #expect(Self.text(try Self.convert(file.utf8, .csv)) == #"{"key":"a","type":"string","value":"1,5"}"# + "\n")

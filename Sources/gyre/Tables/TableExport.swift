@@ -1,3 +1,4 @@
+import ArgumentParser
 import GyreBackup
 import GyreBase
 import GyreCausality
@@ -8,33 +9,33 @@ import GyreReports
 import GyreTables
 import NIOCore
 
-/// Writes a bucket as JSON Lines or CSV.
+/// Writes one bucket or all buckets as JSON Lines or CSV.
 enum TableExport {
     static func run(_ command: ExportCommand, _ style: TableStyle, _ client: GyreClient) async throws {
-        let (bucket, meter) = (command.table.bucket, WorkMeter(isQuiet: command.cluster.json))
+        let meter = WorkMeter(isQuiet: command.cluster.json)
         defer { meter.end() }
         var style = style
         if style.delimiter == nil, command.file.lowercased().hasSuffix(".tsv") { style.delimiter = 9 }
-        var (writer, count) = (TableWriter(style), 0)
+        let cluster = try await RedisDatabases(client, waitsForNodes: false)
+        let buckets = command.allBuckets ? try await cluster.allBuckets() : [command.table.bucket]
+        var omitted = OmittedBuckets()
+        if !command.allBuckets, command.table.chosen == nil {
+            omitted = try await OmittedBuckets(besides: [ByteBuffer(string: command.table.bucket)], in: cluster)
+        }
+        var (writer, count) = (TableWriter(style, namesBuckets: command.allBuckets), 0)
         func encode(to write: (ByteBuffer) throws -> Void) async throws {
-            let cluster = try await RedisDatabases(client)
-            // Skip duplicates, because a listing may return a key twice during a ring change.
-            var seen = Set<UInt128>()
-            try await cluster.list(bucket: bucket) { page in
-                let names = try page.filter { seen.insert(SourceKey(0, $0).digest).inserted }.map {
-                    try objectName(bucket, KeyText($0))
-                }
-                try await cluster.readWhole(names: names) { place, response, time in
-                    let now = time.milliseconds
-                    let rows = try Self.rows(in: response, key: names[place].key, at: now)
-                    for row in rows { try writer.add(row, at: now) }
+            for bucket in buckets {
+                try await Self.read(bucket, from: cluster) { rows, now in
+                    for var row in rows {
+                        if command.allBuckets { row.bucket = ByteBuffer(string: bucket) }
+                        try writer.add(row, at: now)
+                    }
                     count += min(1, rows.count)
+                    meter.show { _ in "exporting: \(countText(count, "key"))" }
                     guard writer.bytes.readableBytes >= 1 << 20 else { return }
                     try write(writer.bytes)
                     writer.bytes.clear()
                 }
-                meter.show { _ in "exporting: \(countText(count, "key"))" }
-                return true
             }
             try write(writer.bytes)
         }
@@ -51,11 +52,37 @@ enum TableExport {
                     + "\(TableWriter.cellLengthMax) characters"
             )
         }
-        let summary =
-            command.cluster.json
-            ? JSONText.object([("bucket", .text(bucket)), ("keys", .integer(Int64(count)))]).line
-            : "\(command.dryRun ? "dry run" : "exported"): \(countText(count, "key")) from bucket \(bucket)"
+        let document = JSONText.object([
+            ("bucket", command.allBuckets ? .null : .text(command.table.bucket)), ("keys", .integer(Int64(count))),
+            omitted.jsonField,
+        ])
+        let origin = command.allBuckets ? countText(buckets.count, "bucket") : "bucket \(command.table.bucket)"
+        let line = "\(command.dryRun ? "dry run" : "exported"): \(countText(count, "key")) from \(origin)"
+        let summary = command.cluster.json ? document.line : line
         if isPiped { StandardStreams.writeError(summary) } else { StandardStreams.writeLine(summary) }
+        omitted.report(advice: "add --all-buckets, or choose one bucket with --bucket")
+        if !omitted.names.isEmpty { throw ExitCode.quorumMissed }
+    }
+
+    /// Passes the rows of each key to `body`, with the time at which they were read.
+    private static func read(
+        _ bucket: String, from cluster: RedisDatabases, _ body: ([TableRow], _ now: UInt64) throws -> Void
+    ) async throws {
+        let hasDefaultTTL = try await cluster.bucket(bucket).timeToLive != nil
+        // Skip duplicates, because a listing may return a key twice during a ring change.
+        var seen = Set<UInt128>()
+        try await cluster.list(bucket: bucket) { page in
+            let names = try page.filter { seen.insert(SourceKey(0, $0).digest).inserted }.map {
+                try objectName(bucket, KeyText($0))
+            }
+            try await cluster.readWhole(names: names) { place, response, time in
+                var rows = try Self.rows(in: response, key: names[place].key, at: time.milliseconds)
+                // Without this mark, an import would give a permanent key the bucket's default TTL.
+                for index in rows.indices where hasDefaultTTL { rows[index].isPermanent = rows[index].expiry == nil }
+                try body(rows, time.milliseconds)
+            }
+            return true
+        }
     }
 
     private static func rows(in response: ClientResponse, key: ByteBuffer, at now: UInt64) throws -> [TableRow] {

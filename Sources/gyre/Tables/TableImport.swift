@@ -9,37 +9,22 @@ import GyreReports
 import GyreTables
 import NIOCore
 
-/// Loads JSON Lines or CSV into a bucket. The file is read twice, so that nothing is written unless the whole file is
+/// Loads JSON Lines or CSV into the cluster. The file is read twice, so that nothing is written unless the whole file is
 /// valid.
 struct TableImport {
-    /// The tolerance, in milliseconds, for comparing expiry times in a bucket that keeps siblings. A put to such a
-    /// bucket carries a relative TTL instead of an absolute time.
-    private static let expiryMargin: UInt64 = 5_000
-
-    /// What the import does with one key.
-    private struct Plan {
-        let outcome: ImportTally.Outcome
-        /// The rows to write, in order.
-        var rows: [TableRow] = []
-        /// The causal context that the rows replace.
-        var context = VersionVector()
-        var wasAbsent = false
-    }
-
     private let command: ImportCommand
     private let cluster: RedisDatabases
-    private let bucket: Bucket
 
     static func run(_ command: ImportCommand, _ style: TableStyle, _ client: GyreClient) async throws {
         let (file, meter) = (try RDBFile.open(command.source), WorkMeter(isQuiet: command.cluster.json))
         defer { meter.end() }
-        let work = Self(
-            command: command, cluster: try await RedisDatabases(client),
-            bucket: try await client.bucket(command.table.bucket))
+        let work = Self(command: command, cluster: try await RedisDatabases(client))
         var (planned, tally) = (0, ImportTally())
+        var buckets = Set<ByteBuffer>()
         tally.hasDatabases = false
         var failures = LoadFailures()
-        let notes = try await work.read(file, style, ifWrong: "nothing was written") { keys in
+        let notes = try await work.read(file, style, ifWrong: "nothing was written") { bucket, keys in
+            buckets.insert(ByteBuffer(string: bucket.name))
             planned += keys.count
             for row in keys.joined() where row.value.bytes > Collection.bytesMax {
                 meter.warn(
@@ -51,11 +36,13 @@ struct TableImport {
         }
         for note in notes { meter.warn(note) }
         do {
-            _ = try await work.read(file, style, ifWrong: "the file changed during the import") { keys in
-                let names = try keys.map { try objectName(work.bucket.name, KeyText($0[0].key)) }
-                for (name, result) in zip(names, try await work.settle(keys, names)) {
+            _ = try await work.read(file, style, ifWrong: "the file changed during the import") { bucket, keys in
+                let names = try keys.map { try objectName(bucket.name, KeyText($0[0].key)) }
+                let loader = BucketLoader(command: command, cluster: work.cluster, bucket: bucket)
+                let place = buckets.count > 1 ? "bucket \(bucket.name)" : nil
+                for (name, result) in zip(names, try await loader.settle(keys, names)) {
                     switch result {
-                    case .success(let plan): tally.add(SourceKey(0, name.key), plan.outcome)
+                    case .success(let plan): tally.add(SourceKey(0, name.key), plan.outcome, reason: place)
                     case .failure(let error):
                         tally.add(SourceKey(0, name.key), .failed)
                         try failures.add(key: name, error)
@@ -74,18 +61,20 @@ struct TableImport {
                 error, after: "the import stopped after writing at least \(countText(tally[.written], "key"))")
         }
         meter.end()
-        try work.report(tally, failures)
+        try work.report(tally, failures, buckets: buckets)
     }
 
-    private func report(_ tally: ImportTally, _ failures: LoadFailures) throws {
+    private func report(_ tally: ImportTally, _ failures: LoadFailures, buckets: Set<ByteBuffer>) throws {
         let isDry = self.command.dryRun
+        let only = buckets.count > 1 ? nil : buckets.first.map { String(buffer: $0) } ?? self.command.table.bucket
         if self.command.cluster.json {
             let summaryFields: [(String, JSONText)] = [
-                ("bucket", .text(self.bucket.name)), (isDry ? "dry_run" : "copied", tally.json),
+                ("bucket", only.map(JSONText.text) ?? .null), (isDry ? "dry_run" : "copied", tally.json),
             ]
             StandardStreams.writeLine(JSONText.object(summaryFields + failures.jsonFields).line)
         } else {
-            let title = "\(isDry ? "dry run for" : "copied to") bucket \(self.bucket.name): \(tally.summary)"
+            let target = only.map { "bucket \($0)" } ?? "\(buckets.count) buckets"
+            let title = "\(isDry ? "dry run for" : "copied to") \(target): \(tally.summary)"
             for line in [title] + tally.lines([.conflict]) + failures.lines { StandardStreams.writeLine(line) }
         }
         if tally[.conflict] > 0 {
@@ -96,118 +85,36 @@ struct TableImport {
         if tally[.conflict] > 0 { throw ExitCode.different }
     }
 
-    /// Passes the rows of all keys to `body` in batches, and returns the reader's notes.
+    /// Passes the rows of all keys to `body` in batches of one bucket, and returns the reader's notes.
     private func read(
-        _ file: RDBFile, _ style: TableStyle, ifWrong: String, _ body: ([[TableRow]]) async throws -> Void
-    )
-        async throws -> [String]
-    {
+        _ file: RDBFile, _ style: TableStyle, ifWrong: String, _ body: (Bucket, [[TableRow]]) async throws -> Void
+    ) async throws -> [String] {
         var (batch, bytes) = ([[TableRow]](), 0)
+        var current: Bucket?
+        func flush() async throws {
+            if let current, !batch.isEmpty { try await body(current, batch) }
+            (batch, bytes) = ([], 0)
+        }
         do {
             var reader = try TableReader(style, more: try file.contents())
             while let rows = try reader.next() {
-                guard rows.count == 1 || self.bucket.conflicts == .siblings else {
-                    throw TableError(
-                        "the key has siblings, but the bucket has conflicts=lww and shows only one value per "
-                            + "key; import into a bucket with conflicts=siblings",
-                        line: reader.line)
+                let name = rows[0].bucket.map { String(buffer: $0) } ?? self.command.table.bucket
+                if current?.name.utf8.elementsEqual(name.utf8) != true {
+                    try await flush()
+                    current = try await self.cluster.bucket(name)
+                }
+                guard rows.count == 1 || current?.conflicts == .siblings else {
+                    throw reader.placed(
+                        TableError(
+                            "the key has siblings, but bucket \(name) has conflicts=lww and shows only one value per "
+                                + "key; import into a bucket with conflicts=siblings"))
                 }
                 batch.append(rows)
                 bytes += rows.reduce(0) { $0 + $1.value.bytes }
-                guard batch.count >= BatchLimit.keys || bytes >= BatchLimit.bytes else { continue }
-                try await body(batch)
-                (batch, bytes) = ([], 0)
+                if batch.count >= BatchLimit.keys || bytes >= BatchLimit.bytes { try await flush() }
             }
-            try await body(batch)
+            try await flush()
             return reader.notes
         } catch let error as TableError { throw InputError("\(self.command.source), \(error) (\(ifWrong))") }
-    }
-
-    /// Compares and writes a batch. A key that the cluster refuses does not affect the others.
-    private func settle(_ keys: [[TableRow]], _ names: [ObjectName], attempt: Int = 1) async throws -> [Result<
-        Plan, GyreError
-    >] {
-        var plans = try await self.plans(for: keys, names)
-        guard !self.command.dryRun else { return plans }
-        // The siblings of a key are written one after another, to preserve which of them is the latest.
-        for round in 0..<(keys.map(\.count).max() ?? 0) {
-            var places: [Int] = []
-            var puts: [ClientRequest] = []
-            for case (let place, .success(let plan)) in plans.enumerated() where round < plan.rows.count {
-                places.append(place)
-                let mode = try await self.cluster.mode(
-                    for: names[place], wasAbsent: plan.wasAbsent, overwrites: self.command.overwrite)
-                puts.append(self.put(names[place], plan.rows[round], over: plan.context, mode: mode))
-            }
-            for case (let place, .failure(let error)) in zip(places, try await self.cluster.results(of: puts)) {
-                plans[place] = .failure(error)
-            }
-        }
-        guard attempt < LoadMode.attemptsMax else { return plans }
-        // A client has created these keys since they were compared, so compare and write them again.
-        for case (let place, .failure(let error)) in plans.enumerated() where error.code == .exists {
-            plans[place] = try await self.settle([keys[place]], [names[place]], attempt: attempt + 1)[0]
-        }
-        return plans
-    }
-
-    private func plans(for keys: [[TableRow]], _ names: [ObjectName]) async throws -> [Result<Plan, GyreError>] {
-        var plans: [Result<Plan, GyreError>] = []
-        do {
-            try await self.cluster.readWhole(names: names) { place, response, time in
-                plans.append(self.plan(for: keys[place], response, at: time.milliseconds))
-            }
-            return plans
-        } catch let error as GyreError where error.concernsOneKey {
-            guard keys.count > 1 else { return [.failure(error)] }
-        }
-        // The error does not identify the failed read, so read the remaining keys one by one.
-        for place in plans.count..<keys.count { plans += try await self.plans(for: [keys[place]], [names[place]]) }
-        return plans
-    }
-
-    private func plan(for rows: [TableRow], _ response: ClientResponse, at now: UInt64) -> Result<Plan, GyreError> {
-        let wanted = rows.filter { $0.isLive(at: now) }
-        guard !wanted.isEmpty else { return .success(Plan(outcome: .expired)) }
-        guard response != .failed(.longList) else {
-            return .failure(
-                GyreError(
-                    .badRequest, "this key already holds a list that is too large to compare; delete the key first"))
-        }
-        guard let stored = StoredRows(response, key: rows[0].key, at: now) else {
-            return .failure(GyreError(.corrupt, "the stored value of this key is corrupt; delete the key first"))
-        }
-        var others = stored.rows
-        let missing = wanted.filter { row in
-            others.firstIndex { self.isEqual(row, $0, at: now) }.map { others.remove(at: $0) } == nil
-        }
-        // Remove every stored row that equals a wanted row, because a retried put may have been stored twice.
-        others.removeAll { other in wanted.contains { self.isEqual($0, other, at: now) } }
-        guard !missing.isEmpty || !others.isEmpty else { return .success(Plan(outcome: .equal)) }
-        guard others.isEmpty || self.command.overwrite else { return .success(Plan(outcome: .conflict)) }
-        // An interrupted import may have written only some of the siblings, so write only the missing ones.
-        if others.isEmpty, !stored.rows.isEmpty { return .success(Plan(outcome: .written, rows: missing)) }
-        let wasAbsent = if case .notFound = response { true } else { false }
-        return .success(Plan(outcome: .written, rows: wanted, context: stored.context, wasAbsent: wasAbsent))
-    }
-
-    private func isEqual(_ row: TableRow, _ stored: TableRow, at now: UInt64) -> Bool {
-        guard row.hasValue(of: stored, at: now) else { return false }
-        guard let expiry = stored.expiry else { return row.expiry == nil && row.ttl == nil }
-        // The row has no absolute expiry. A TTL that an earlier import started counts as equal, unless --overwrite is
-        // set.
-        guard let wanted = row.expiry else {
-            return !self.command.overwrite && (row.ttl != nil || self.bucket.timeToLive != nil)
-        }
-        return max(wanted, expiry) - min(wanted, expiry) <= (self.bucket.conflicts == .siblings ? Self.expiryMargin : 0)
-    }
-
-    private func put(_ name: ObjectName, _ row: TableRow, over context: VersionVector, mode: LoadMode) -> ClientRequest
-    {
-        let ttl = row.ttl ?? self.bucket.timeToLive.map { UInt64(clamping: $0.attoseconds / 1_000_000_000_000_000) }
-        let expiry = row.expiry ?? ttl.map { self.cluster.now + min($0, 1 << 62) }
-        return self.cluster.put(
-            name, row.value, row.metadata, expiry: expiry, over: context, mode: mode,
-            keepsSiblings: self.bucket.conflicts == .siblings)
     }
 }

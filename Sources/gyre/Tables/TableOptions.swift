@@ -26,7 +26,7 @@ struct TableOptions: ParsableArguments {
     )
     var plain = false
 
-    var bucket: String { self.chosen ?? "default" }
+    var bucket: String { self.chosen ?? TableStyle.defaultBucket }
 
     func validate() throws {
         guard [nil, ",", ";", "|", "tab", "\t"].contains(self.delimiter) else {
@@ -42,8 +42,8 @@ struct TableOptions: ParsableArguments {
 
     /// Returns the format combined with the other flags, or nil for another kind of file. Throws for a flag that would
     /// have no effect.
-    func style(for path: String, keyColumn: String? = nil) throws -> TableStyle? {
-        let format = self.format(for: path)
+    func style(for path: String, keyColumn: String? = nil, implied: TableFormat? = nil) throws -> TableStyle? {
+        let format = implied ?? self.format(for: path)
         guard format == .csv || self.delimiter == nil && !self.plain else {
             throw ValidationError("--delimiter and --plain apply only to CSV; name the file *.csv, or add --format csv")
         }
@@ -56,6 +56,7 @@ struct TableOptions: ParsableArguments {
         }
         style.delimiter = self.delimiter == "tab" ? 9 : self.delimiter?.utf8.first
         (style.isPlain, style.keyColumn) = (self.plain, keyColumn)
+        style.bucket = self.chosen
         return style
     }
 }

@@ -13,7 +13,15 @@ struct ExportCommand: AsyncParsableCommand {
 
     static let configuration = CommandConfiguration(
         commandName: "export",
-        abstract: "Export keys to a Redis RDB file, or to a JSON Lines or CSV file."
+        abstract: "Export keys to a Redis RDB file, or to a JSON Lines or CSV file.",
+        discussion: """
+            An RDB file contains the Redis databases. A JSON Lines or CSV file contains one bucket, or all of them \
+            with --all-buckets. Unless you select buckets or databases, the command names the other buckets that have \
+            keys.
+
+            The exit code is 2 if such buckets exist, except for an RDB file that has keys. It is also 2 if function \
+            libraries could not be exported. In both cases, the file is written.
+            """
     )
 
     @Argument(
@@ -24,6 +32,7 @@ struct ExportCommand: AsyncParsableCommand {
         completion: .file(), transform: HomePath.expanded) var file: String
     @Flag(help: "Replace the file if it exists.") var overwrite = false
     @Flag(help: "Read and count the keys, without writing a file.") var dryRun = false
+    @Flag(help: "Export all buckets to JSON Lines or CSV. Each row names its bucket.") var allBuckets = false
     @OptionGroup(title: "RDB files") var rdb: RDBExportOptions
     @OptionGroup(title: "JSON Lines and CSV") var table: TableOptions
     @OptionGroup var cluster: ClusterOptions
@@ -39,13 +48,16 @@ struct ExportCommand: AsyncParsableCommand {
         if let objection = name.objection(to: style, isFormatGiven: self.table.named != nil) {
             throw ValidationError(objection)
         }
+        guard !self.allBuckets || style != nil && self.table.chosen == nil else {
+            throw ValidationError("--all-buckets requires a *.jsonl or *.csv file, and cannot be used with --bucket")
+        }
         guard let style else {
             return try await self.withCurrentOwners { try await RDBExport(command: self, client: $0).run() }
         }
-        guard self.rdb.rdbVersion == nil, self.rdb.databases.isEmpty else {
+        guard self.rdb.rdbVersion == nil, self.rdb.databases.isEmpty, !self.rdb.noFunctions else {
             throw ValidationError(
-                "--rdb-version and --database apply only to RDB files; to export a Redis database as JSON Lines "
-                    + "or CSV, name its bucket, such as --bucket redis:1"
+                "--rdb-version, --database and --no-functions apply only to RDB files; to export a Redis database "
+                    + "as JSON Lines or CSV, name its bucket, such as --bucket redis:1"
             )
         }
         try await self.withCurrentOwners { try await TableExport.run(self, style, $0) }
@@ -57,8 +69,8 @@ struct ExportCommand: AsyncParsableCommand {
         try await self.cluster.withClient { client in
             let deadline = ContinuousClock.now + Self.catchUpWaitMax
             var hasWaited = false
-            while let cause = try await self.obstacle(client) {
-                guard ContinuousClock.now < deadline else { throw Self.failure(cause) }
+            while let (cause, mayPass) = try await self.obstacle(client) {
+                guard mayPass, ContinuousClock.now < deadline else { throw Self.failure(cause) }
                 if !hasWaited { StandardStreams.writeError("waiting: \(cause)") }
                 hasWaited = true
                 try await Task.sleep(for: Self.pollInterval)
@@ -69,7 +81,7 @@ struct ExportCommand: AsyncParsableCommand {
                     while true {
                         try await Task.sleep(for: Self.pollInterval)
                         // If no node responds, the export reports that by itself.
-                        if let cause = try? await self.obstacle(client) { throw Self.failure(cause) }
+                        if let (cause, _) = try? await self.obstacle(client) { throw Self.failure(cause) }
                     }
                 }
                 try await group.next()
@@ -78,11 +90,17 @@ struct ExportCommand: AsyncParsableCommand {
         }
     }
 
-    /// Why listings may omit keys; nil if they do not.
-    private func obstacle(_ client: GyreClient) async throws -> String? {
-        let count = try await client.rings(timeout: self.cluster.timeout.duration).partitionsWithoutCurrentOwner
+    /// Why listings may fail or omit keys, and whether that ends without an operator. Nil if they are complete.
+    private func obstacle(_ client: GyreClient) async throws -> (cause: String, mayPass: Bool)? {
+        let rings = try await client.rings(timeout: self.cluster.timeout.duration)
+        let down = rings.downOwnersWithoutMajority
+        guard down.isEmpty else {
+            let names = "\(down.joined(separator: ", ")) \(down.count == 1 ? "is" : "are") down"
+            return ("\(names), which leaves some partitions without a majority of their owners", false)
+        }
+        let count = rings.partitionsWithoutCurrentOwner
         guard count > 0 else { return nil }
-        return "all owners of \(countText(count, "partition")) are catching up on writes that they missed"
+        return ("all owners of \(countText(count, "partition")) are catching up on writes that they missed", true)
     }
 
     private static func failure(_ cause: String) -> CommandFailure {

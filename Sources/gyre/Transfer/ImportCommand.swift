@@ -12,7 +12,7 @@ struct ImportCommand: AsyncParsableCommand {
             run the command again to resume it.
 
             An import from a Redis server or an RDB file ends by comparing the cluster with the source. The exit code \
-            is 1 if any keys differ or could not be imported.
+            is 1 if any keys differ, or if keys or function libraries could not be imported.
 
             Files can be compressed with gzip. To keep the Redis password out of the URL, set the environment \
             variable REDISCLI_AUTH.
@@ -29,10 +29,13 @@ struct ImportCommand: AsyncParsableCommand {
     @Option(
         help: """
             Column or JSON field that holds the key, for files that do not use the layout of 'gyre export'. Each CSV \
-            row is stored as a hash, and each JSON line is stored unchanged.
+            row is stored as a hash, and each JSON object is stored unchanged. Use '' for an unnamed first column.
             """
     )
     var keyColumn: String?
+    @Option(help: "Comma-separated names of the columns, for a CSV file without a header.") var columns: String?
+    @Flag(help: "Read the text format of PostgreSQL's COPY, with tabs and backslash escapes, instead of CSV.")
+    var postgresText = false
     @Option(
         help: """
             Character encoding of a JSON Lines or CSV file, such as windows-1252, latin1 or utf-16. 'iconv --list' \
@@ -65,13 +68,21 @@ struct ImportCommand: AsyncParsableCommand {
         guard !self.redis.standalone || (self.redis.prune && !self.isServer) else {
             throw ValidationError("--standalone applies only to --prune with an RDB file")
         }
+        guard !self.postgresText || self.table.named == nil && self.table.delimiter == nil else {
+            throw ValidationError("--postgres-text cannot be used with --format or --delimiter")
+        }
+        guard self.columns == nil || self.postgresText || self.table.format(for: self.uncompressedName) == .csv else {
+            throw ValidationError("--columns applies only to CSV; name the file *.csv, or add --format csv")
+        }
         guard !self.dryRun || !self.redis.follow else {
             throw ValidationError("--dry-run cannot be used with --follow")
         }
     }
 
     func run() async throws {
-        guard var style = try self.table.style(for: self.uncompressedName, keyColumn: self.keyColumn) else {
+        let implied: TableFormat? = self.postgresText ? .csv : nil
+        guard var style = try self.table.style(for: self.uncompressedName, keyColumn: self.keyColumn, implied: implied)
+        else {
             guard self.encoding == nil else {
                 throw ValidationError(
                     "--encoding applies only to JSON Lines and CSV; name the file *.jsonl or *.csv, or add --format")
@@ -83,6 +94,8 @@ struct ImportCommand: AsyncParsableCommand {
                 "JSON Lines and CSV can be imported only from a file, and do not support --prune or --skip-unsupported")
         }
         style.encoding = self.encoding ?? .utf8
+        style.columns = self.columns?.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
+        style.isPostgresText = self.postgresText
         try await self.cluster.withClient { [style] in try await TableImport.run(self, style, $0) }
     }
 }

@@ -8,8 +8,8 @@ import GyreReports
 import GyreServer
 import NIOCore
 
-/// Copies the function libraries of an import. It never deletes a library, and one that cannot be copied only causes a
-/// warning.
+/// Copies the function libraries of an import. It never deletes a library, and one that cannot be copied does not stop
+/// the import.
 final class LibraryCopier {
     private enum Outcome {
         case copied
@@ -25,7 +25,7 @@ final class LibraryCopier {
     private var previousTexts: Set<ByteBuffer> = []
     private var copiedCount = 0
     private var equalCount = 0
-    private var skippedCount = 0
+    private(set) var skippedCount = 0
 
     init(_ cluster: RedisDatabases, meter: WorkMeter, isDry: Bool) {
         self.cluster = cluster

@@ -1,7 +1,9 @@
 import ArgumentParser
 import GyreBackup
+import GyreBase
 import GyreClient
 import GyreData
+import GyreMessages
 import GyreRedis
 import GyreReports
 import NIOCore
@@ -17,6 +19,7 @@ struct RDBExportOptions: ParsableArguments {
     var rdbVersion: Int?
     @Option(name: .customLong("database"), help: "Export only the Redis database with this number. Can be repeated.")
     var databases: [Int] = []
+    @Flag(help: "Do not export function libraries.") var noFunctions = false
 
     func validate() throws {
         if let version = self.rdbVersion, version < RDBVersion.streams {
@@ -34,8 +37,14 @@ struct RDBExport {
     let client: GyreClient
 
     func run() async throws {
+        let cluster = try await RedisDatabases(self.client, waitsForNodes: false)
+        var omitted = OmittedBuckets()
+        if self.command.rdb.databases.isEmpty {
+            omitted = try await OmittedBuckets(besides: Database.buckets + [FunctionCatalog.name.bucket], in: cluster)
+        }
+        let (libraries, objection) = try await self.libraries(of: cluster)
         let (count, encoder) = try await self.command.writeFile { file -> (Int, RDBEncoder) in
-            let (count, encoder) = try await self.encode { try file?.write($0) }
+            let (count, encoder) = try await self.encode(cluster, libraries: libraries) { try file?.write($0) }
             guard let file else { return (count, encoder) }
             // Write the header last, because the RDB version is known only now. Then compute the checksum, which covers
             // it.
@@ -49,7 +58,7 @@ struct RDBExport {
             return (count, encoder)
         }
         let json = JSONText.object([
-            ("keys", .integer(Int64(count))), ("rdb_version", .integer(Int64(encoder.version))),
+            ("keys", .integer(Int64(count))), ("rdb_version", .integer(Int64(encoder.version))), omitted.jsonField,
         ])
         StandardStreams.writeLine(
             self.command.cluster.json
@@ -57,7 +66,12 @@ struct RDBExport {
                 : "\(self.command.dryRun ? "dry run" : "exported"): \(countText(count, "key")) in RDB version "
                     + "\(encoder.version), for \(Self.readers(of: encoder.version))"
         )
+        omitted.report(advice: "an RDB file holds only the Redis databases, so use a *.jsonl file with --all-buckets")
+        if let objection { StandardStreams.writeError("gyre: \(objection); to accept this, add --no-functions") }
+        if objection != nil || count == 0 && !omitted.names.isEmpty { throw ExitCode.quorumMissed }
     }
+
+    private var newestVersion: Int { self.command.rdb.rdbVersion ?? RDBVersion.fieldExpiry }
 
     private static func readers(of version: Int) -> String {
         switch version {
@@ -68,9 +82,9 @@ struct RDBExport {
         }
     }
 
-    private static func libraries(of cluster: RedisDatabases, version: Int, _ meter: WorkMeter) async throws
-        -> [ByteBuffer]
-    {
+    /// Returns the function libraries to export, or the reason why they are left out.
+    private func libraries(of cluster: RedisDatabases) async throws -> (texts: [ByteBuffer], objection: String?) {
+        guard !self.command.rdb.noFunctions else { return ([], nil) }
         var texts: [ByteBuffer] = []
         do {
             try await cluster.read(names: [FunctionCatalog.name]) { _, response, now in
@@ -78,28 +92,45 @@ struct RDBExport {
                 texts = try FunctionCatalog(&key).texts()
             }
         } catch let error as GyreError where error.name == "denied" {
-            meter.warn("function libraries, if there are any, are not exported: \(error.commandText)")
+            return ([], "function libraries, if there are any, are not exported: \(error.message)")
         }
-        guard version < RDBVersion.streamCounters, !texts.isEmpty else { return texts }
+        guard self.newestVersion < RDBVersion.streamCounters, !texts.isEmpty else { return (texts, nil) }
         let libraries = texts.count == 1 ? "1 function library" : "\(texts.count) function libraries"
-        meter.warn("skipping \(libraries): RDB version \(version) does not support functions")
-        return []
+        return ([], "skipping \(libraries): RDB version \(self.newestVersion) does not support functions")
     }
 
-    private func encode(to write: (ByteBuffer) throws -> Void) async throws -> (count: Int, RDBEncoder) {
-        let (cluster, options) = (try await RedisDatabases(self.client), self.command.rdb)
-        let (meter, newest) = (
-            WorkMeter(isQuiet: self.command.cluster.json), options.rdbVersion ?? RDBVersion.fieldExpiry
-        )
+    /// Fails if one of the keys has siblings, of which Redis could keep only one.
+    private func rejectSiblings(among keys: [SourceKey], in cluster: RedisDatabases) async throws {
+        try await cluster.read(names: try keys.map(RedisDatabases.name)) { place, response, now in
+            guard let stored = StoredRows(response, key: keys[place].key, at: now.milliseconds), stored.rows.count > 1
+            else { return }
+            throw CommandFailure(
+                .siblings,
+                "the key \(keys[place].text) has siblings, which an RDB file cannot hold; resolve them, or export to "
+                    + "JSON Lines")
+        }
+    }
+
+    private func encode(
+        _ cluster: RedisDatabases, libraries: [ByteBuffer], to write: (ByteBuffer) throws -> Void
+    ) async throws -> (count: Int, RDBEncoder) {
+        let options = self.command.rdb
+        let newest = self.newestVersion
+        let meter = WorkMeter(isQuiet: self.command.cluster.json)
         defer { meter.end() }
         var (encoder, count) = (RDBEncoder(for: newest), 0)
         try write(encoder.header)
-        for code in try await Self.libraries(of: cluster, version: newest, meter) { encoder.add(library: code) }
+        for code in libraries { encoder.add(library: code) }
         for database in 0..<Database.count where options.databases.isEmpty || options.databases.contains(database) {
             // Redis rejects a file that contains a key twice, or that selects a database the server does not have.
             var (seen, isSelected) = (Set<UInt128>(), false)
             try await cluster.list(database) { page in
                 let keys = page.filter { seen.insert($0.digest).inserted }
+                if !keys.isEmpty,
+                    try await cluster.bucket(String(buffer: Database.buckets[database])).conflicts == .siblings
+                {
+                    try await self.rejectSiblings(among: keys, in: cluster)
+                }
                 try await cluster.read(keys) { place, found in
                     guard let value = found.value else { return }
                     if !isSelected { encoder.select(database) }

@@ -28,10 +28,10 @@ final class RedisDatabases: Sendable {
         var isOwn = false
     }
 
-    /// The timeout of a request. It also limits how long transient cluster errors are retried.
-    private static let requestTimeout = Duration.seconds(30)
+    static let requestTimeout = Duration.seconds(30)
 
     let client: GyreClient
+    let retries: ClusterRetries
     private let strictKeys: StrictKeys
     private let ids = RequestIDs()
     /// The timestamp of all writes of this import. It distinguishes them from clients' writes, and makes a concurrent
@@ -42,13 +42,13 @@ final class RedisDatabases: Sendable {
     /// its key.
     let hasStrayWrite = Atomic(false)
 
-    init(_ client: GyreClient) async throws {
+    init(_ client: GyreClient, waitsForNodes: Bool = true) async throws {
         // Fail without retries if the cluster does not respond at all.
         _ = try await client.call(.admin(.status))
-        guard
-            case .moment(let moment) = try await Self.withRetries({ try await client.call(.admin(.moment(after: nil))) }
-            )
+        let retries = ClusterRetries(waitsForNodes: waitsForNodes)
+        guard case .moment(let moment) = try await retries.run({ try await client.call(.admin(.moment(after: nil))) })
         else { throw GyreError(Failure.unexpectedResponse) }
+        self.retries = retries
         (self.client, self.date) = (client, moment.date)
         self.strictKeys = StrictKeys(client, timeout: Self.requestTimeout)
     }
@@ -60,12 +60,13 @@ final class RedisDatabases: Sendable {
         return min(self.date.wall.milliseconds + passed, WallTime.current.milliseconds)
     }
 
+    func bucket(_ name: String) async throws -> Bucket {
+        try await self.retries.run { try await self.client.bucket(name, timeout: Self.requestTimeout) }
+    }
+
     func checkBucket(of database: Int) async throws {
         let name = String(buffer: Database.buckets[database])
-        guard
-            try await Self.withRetries({ try await self.client.bucket(name, timeout: Self.requestTimeout) }).conflicts
-                != .siblings
-        else {
+        guard try await self.bucket(name).conflicts != .siblings else {
             throw CommandFailure(
                 .usage,
                 "bucket \(name) keeps siblings, but an import from Redis requires last write wins; run 'gyre "
@@ -91,7 +92,7 @@ final class RedisDatabases: Sendable {
     func list(bucket: String, _ body: ([ByteBuffer]) async throws -> Bool) async throws {
         var cursor: String?
         repeat {
-            let page = try await Self.withRetries {
+            let page = try await self.retries.run {
                 try await self.client.keys(bucket: bucket, cursor: cursor, timeout: Self.requestTimeout)
             }
             guard try await body(page.names) else { return }
@@ -112,7 +113,7 @@ final class RedisDatabases: Sendable {
             try body(place, found)
         }
         for place in long {
-            let key = try await Self.withRetries {
+            let key = try await self.retries.run {
                 try await self.client.whole(names[place], at: WallTime(milliseconds: self.now))
             }
             try body(place, self.found(key))
@@ -130,7 +131,7 @@ final class RedisDatabases: Sendable {
     }
 
     private func readJournal(_ name: ObjectName) async throws -> ClientResponse {
-        let response = try await Self.withRetries { try await self.client.stored(name) }
+        let response = try await self.retries.run { try await self.client.stored(name) }
         guard case .found(let record) = response, let siblings = try? Siblings(encoded: record) else { return response }
         guard siblings.versions.segments.isEmpty else { return .failed(.longList) }
         return .found(record: siblings.withoutJournals().encoded)
@@ -161,7 +162,7 @@ final class RedisDatabases: Sendable {
 
     /// Returns the `LoadMode` for writing a key that has been compared with the source.
     func mode(for name: ObjectName, wasAbsent: Bool, overwrites: Bool) async throws -> LoadMode {
-        let isStrict = try await Self.withRetries { try await self.strictKeys.contains(name) }
+        let isStrict = try await self.retries.run { try await self.strictKeys.contains(name) }
         return LoadMode(isStrict: isStrict, wasAbsent: wasAbsent, overwrites: overwrites)
     }
 
@@ -208,7 +209,7 @@ final class RedisDatabases: Sendable {
             (put.value, put.metadata) = (members.encoded, members.kind.metadata)
         }
         guard !keepsSiblings else {
-            put.timeToLiveMilliseconds = expiry.map { max(1, $0 - min($0, self.now)) }
+            put.timeToLiveMilliseconds = expiry.map { max(1, $0 - min($0, self.now)) } ?? PutRequest.forever
             put.exactExpiry = expiry.map { WallTime(milliseconds: $0) }
             return .put(put)
         }
@@ -226,7 +227,7 @@ final class RedisDatabases: Sendable {
     /// key are returned, and other errors are thrown.
     func results(of requests: [ClientRequest]) async throws -> [Result<ClientResponse, GyreError>] {
         var settled = [Result<ClientResponse, GyreError>?](repeating: nil, count: requests.count)
-        try await Self.withRetries {
+        try await self.retries.run {
             let open = settled.indices.filter { settled[$0] == nil }
             let results = await self.client.call(all: open.map { requests[$0] }, timeout: Self.requestTimeout).map {
                 result in
@@ -246,19 +247,6 @@ final class RedisDatabases: Sendable {
             if let clusterError { throw clusterError }
         }
         return settled.compactMap(\.self)
-    }
-
-    private static func withRetries<Value>(_ body: () async throws -> Value) async throws -> Value {
-        var pause = Duration.milliseconds(20)
-        while true {
-            do { return try await body() } catch let error as GyreError {
-                guard [.quorumMissed, .unreachable].contains(error.exitCode), pause < Self.requestTimeout else {
-                    throw error
-                }
-                try await Task.sleep(for: pause)
-                pause *= 2
-            }
-        }
     }
 
     static func name(_ key: SourceKey) throws -> ObjectName {

@@ -237,6 +237,7 @@ final class RedisImport {
                     .usage,
                     "Gyre cannot store \(refused.total) of \(countText(self.planned, "key")), so nothing was "
                         + "written; use --skip-unsupported to import the rest"
+                        + (self.server == nil ? "" : ", or import a list above 32 MiB from an RDB file")
                 )
             }
         }
@@ -311,6 +312,11 @@ final class RedisImport {
                     + "--overwrite, unless clients are already writing to Gyre"
             ),
             (tally[.failed], "some keys could not be read, written or compared; fix the cause and import again"),
+            (self.libraries.skippedCount, "some function libraries were skipped; fix the cause and import again"),
+            (
+                self.server?.hiddenLibraryCount ?? 0,
+                "the source denied FUNCTION LIST, so its function libraries were not read; allow it and import again"
+            ),
             (
                 options.prune && self.pruneObjection != nil ? tally[.onlyHere] : 0,
                 "--prune did not delete anything: \(self.pruneObjection ?? "")"

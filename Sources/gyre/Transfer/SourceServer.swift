@@ -17,6 +17,8 @@ final class SourceServer: KeySource {
     var onWait: (SourceUnavailable) -> Void
     /// The databases in which the cluster allows large collections (strict databases have higher size limits).
     var largeDatabases: Set<Int> = []
+    /// The number of function libraries that the server has refused to list.
+    private(set) var hiddenLibraryCount = 0
     /// Nil after the connection has failed.
     private var connection: SourceConnection?
     private var isClusterNode = false
@@ -183,8 +185,14 @@ final class SourceServer: KeySource {
 
     /// Returns the source code of the server's function libraries.
     func libraries() async throws -> [ByteBuffer] {
-        let reply = try await self.ask([SourceConnection.words("FUNCTION LIST WITHCODE")])[0]
-        guard case .array(let libraries) = reply else { return [] }
+        let replies = try await self.ask(["FUNCTION LIST WITHCODE", "INFO memory"].map(SourceConnection.words))
+        guard case .array(let libraries) = replies[0] else {
+            if case .bulk(let info) = replies[1] {
+                let count = String(buffer: info).split(separator: "number_of_libraries:").dropFirst().first
+                self.hiddenLibraryCount = count.flatMap { Int($0.prefix(while: \.isNumber)) } ?? 0
+            }
+            return []
+        }
         return libraries.compactMap(\.strings.last)
     }
 
@@ -235,7 +243,8 @@ final class SourceServer: KeySource {
         }
         return try SourceEntry(key, expiry: expiry) {
             if replies[0] == .null || time == -2 { return nil }
-            if replies[0] == ReplyParser.tooLarge { throw Unsupported.tooLarge }
+            // The code comes from `ReplyParser` for an oversized reply, or from a Gyre source for a long list.
+            if replies[0].code == ReplyParser.tooLarge.code { throw Unsupported.tooLarge }
             guard case .bulk(let payload) = replies[0] else { throw refusal(0) }
             return try RedisValue(payload: payload, mayBeLarge: self.largeDatabases.contains(key.database))
         }

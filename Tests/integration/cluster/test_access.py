@@ -380,7 +380,7 @@ def test_long_lists_stay_with_their_users(node, tmp_path):
     assert node.gyre("keys", "--bucket=gyre:list-segments", user="app").output.split() == []
 
     assert app("LINDEX", "app:q", 17).startswith("app:q")
-    node.gyre("export", f"{tmp_path}/own.rdb", user="app")
+    node.gyre("export", f"{tmp_path}/own.rdb", "--no-functions", user="app")
     with open(f"{tmp_path}/own.rdb", "rb") as file:
         exported = file.read()
     assert exported.count(b"app:q " * ((1 << 20) // 6)) == 35 and b"other" not in exported

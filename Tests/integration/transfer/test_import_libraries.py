@@ -37,11 +37,11 @@ def test_libraries_are_copied(gyre, ours, theirs, way):
 def test_a_different_library_is_replaced_only_with_overwrite(gyre, ours, theirs):
     load(theirs, library("a", 1), library("b", 2, function="taken"))
     load(ours, library("a", 10, function="old"), library("own", 3, function="taken"))
-    said = gyre("import", theirs.url)
+    said = gyre("import", theirs.url, code=1)
     assert "name=a' is not imported: Gyre has a different library" in said
     assert "name=b' is not imported: ERR Function taken already exists" in said
     assert ours("FCALL", "old", 0) == 10
-    assert "function libraries: 1 copied, 1 skipped" in gyre("import", theirs.url, "--overwrite")
+    assert "function libraries: 1 copied, 1 skipped" in gyre("import", theirs.url, "--overwrite", code=1)
     assert [ours("FCALL", "a", 0), ours("FCALL", "taken", 0)] == [1, 3]
     assert "not found" in str(ours("FCALL", "old", 0))
 
@@ -51,14 +51,20 @@ def test_a_library_that_does_not_load_is_skipped(gyre, ours, theirs):
     theirs.do("SET key value", "CONFIG SET rdbcompression no", "SAVE")
     # A checksum of zero is not verified.
     theirs.dump.write_bytes(theirs.dump.read_bytes().replace(b"return 2 end", b"return 2 ???")[:-8] + bytes(8))
-    said = gyre("import", theirs.dump)
+    said = gyre("import", theirs.dump, code=1)
     assert "name=b' is not imported: ERR Error compiling function" in said
     assert [ours("FCALL", "a", 0), ours("GET", "key")] == [1, b"value"]
 
 
+def test_libraries_that_the_source_does_not_list_are_reported(gyre, theirs):
+    load(theirs, library("a", 1))
+    theirs.do("ACL SETUSER default -function|list")
+    assert "denied FUNCTION LIST" in gyre("import", theirs.url, "--scan", code=1)
+
+
 def test_following_ends_with_the_changed_libraries(gyre, ours, theirs):
     load(theirs, library("a", 1), library("b", 2))
-    with gyre.following(theirs.url):
+    with gyre.following(theirs.url, code=1):
         load(theirs, library("a", 10), library("b", 20), library("c", 30))
         load(ours, library("b", 200))
     assert [ours("FCALL", name, 0) for name in "abc"] == [10, 200, 30]
@@ -70,5 +76,5 @@ def test_a_user_who_may_not_store_libraries_still_imports_the_keys(cluster, thei
     node.require_login()
     load(theirs, library("a", 1))
     theirs.do("SET key value")
-    assert "name=a' is not imported: denied" in node.gyre("import", theirs.url, user="app").stderr
+    assert "name=a' is not imported: denied" in node.gyre("import", theirs.url, user="app", code=1).stderr
     assert node.client("ops").pipeline([("GET", "key"), ("FUNCTION", "LIST")]) == ["value", []]

@@ -134,7 +134,7 @@ def test_a_file_name_of_another_format_is_refused(nodes, tmp_path):
         ["o.rdb", "--format=csv"],
     ):
         assert name in nodes[0].gyre("export", tmp_path / name, *flags, code=64).stderr and not (tmp_path / name).exists()
-    nodes[0].gyre("export", tmp_path / "dump")
+    nodes[0].gyre("export", tmp_path / "dump", "--database=0")
     assert (tmp_path / "dump").read_bytes().startswith(b"REDIS")
 
 
@@ -146,8 +146,8 @@ def test_the_directory_of_a_new_file_is_synced(cluster, nodes, tmp_path):
     ask(nodes, 0, ["SET k v"])
     (tmp_path / "out").mkdir()
     (tmp_path / "a.jsonl").touch()
-    assert synced("export", "out/synced.csv")[-1] == tmp_path.resolve() / "out"
-    assert synced("export", "a.jsonl", "--overwrite")[-1] == tmp_path.resolve()
+    assert synced("export", "out/synced.csv", "--bucket=redis")[-1] == tmp_path.resolve() / "out"
+    assert synced("export", "a.jsonl", "--bucket=redis", "--overwrite")[-1] == tmp_path.resolve()
     assert tmp_path.resolve() / "out" in synced("backup", "out/backups")
 
 

@@ -230,5 +230,6 @@ def test_features_of_newer_servers_are_imported_and_exported(gyre, ours, redis_s
         assert paired(back("XINFO", "STREAM", "s"))[b"max-deleted-entry-id"] == b"2-1"
         assert paired(back("XINFO", "GROUPS", "s")[0])[b"entries-read"] == 2
         assert back("FCALL", "answer", 0) == 42
-        assert "skipping 1 function library" in gyre("export", theirs.dump, "--overwrite", "--rdb-version=9")
+        assert "skipping 1 function library" in gyre("export", theirs.dump, "--overwrite", "--rdb-version=9", code=2)
+        gyre("export", theirs.dump, "--overwrite", "--rdb-version=9", "--no-functions")
         ours.do("FUNCTION FLUSH")
