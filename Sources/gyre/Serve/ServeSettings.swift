@@ -185,7 +185,7 @@ final class ServeSettings {
 }
 
 extension Substring {
-    fileprivate var trimmingSpaces: String {
+    var trimmingSpaces: String {
         var rest = self.drop(while: \.isWhitespace)
         while rest.last?.isWhitespace ?? false { rest.removeLast() }
         return String(rest)

@@ -24,6 +24,10 @@ extension PeerAddress {
 }
 
 extension Sequence<String> {
-    /// The words of these strings, split at commas and whitespace.
-    var words: [String] { self.flatMap { $0.split { $0 == "," || $0.isWhitespace }.map(String.init) } }
+    /// The words of these strings, split at commas and whitespace. The path of a socket keeps its inner spaces.
+    var words: [String] {
+        self.flatMap { $0.split(separator: ",") }.flatMap { item in
+            item.contains("/") ? [item.trimmingSpaces] : item.split(whereSeparator: \.isWhitespace).map(String.init)
+        }
+    }
 }

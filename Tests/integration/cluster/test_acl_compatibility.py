@@ -76,42 +76,31 @@ def test_commands_can_be_sent_to_every_node(cluster, is_concurrent):
         assert broadcast(*words) == ["OK"] * 3, words
 
 
-def test_rules_that_allow_more_than_in_redis_are_pointed_out(cluster):
+def test_the_default_user_is_refused_while_it_would_protect_nothing(cluster):
     (node,) = cluster(1, partitions=8)
-    warning = "more commands or channels than Redis would"
+    for modifier in [f">{SECRET}", "off", "-@all"]:
+        assert "gyre auth on" in node.client()("ACL", "SETUSER", "default", modifier)
+    assert node.client()("ACL", "USERS") == []
+    node.require_login()
+    assert node.client("ops")("ACL", "SETUSER", "default", "on", f">{SECRET}", "~*", "+@all") == "OK"
+    assert node.client()("AUTH", SECRET) == "OK"
+    assert node.is_healthy(1)
+    node.gyre("auth", "off", admin=True)
+    status = node.gyre("status", "--check", code=None)
+    assert status.code != 0 and "the user 'default' protects nothing" in status.output
+    assert node.client()("ACL", "DELUSER", "default") == 1
+    assert node.is_healthy(1)
 
-    def set_user(name, line):
-        assert node.client()("ACL", "SETUSER", name, "on", *line.split()) == "OK"
 
-    def may_publish(name):
-        return node.client()("ACL", "DRYRUN", name, "PUBLISH", "news", "x") == "OK"
-
-    def pointed_out():
-        return [user["name"] for user in node.json("user", "list")["users"] if user["exceeds_rules"]]
-
-    node.add_user("shop", "read,write:redis")
-    set_user("full", "~* &* +@all")
-    assert warning not in node.log()
-    set_user("reader", f">{SECRET} ~* &* -@all +@read")
-    until(lambda: warning in node.log(), "the node warns")
-    node.restart(exact_acl="on")
-    until(lambda: node.is_healthy(1), "the node serves")
-    set_user("reader", "~*")
-    set_user("exact", f">{SECRET} ~* &* -@all +@read")
-    set_user("most", "~* &* +@all -@write")
-    set_user("silent", "~* +@all")
-    assert [may_publish(name) for name in ["shop", "reader", "exact", "most", "silent"]] == [True, True, False, True, False]
-    assert pointed_out() == ["reader"]
-    assert "-@all for reader, but" in node.gyre("user", "list").output
-    assert "-@all for reader, but" in node.gyre("user", "show", "reader").output
-    set_user("reader", "-@all +@read")
-    assert pointed_out() == []
-    for name in ["reader", "exact"]:
-        client = node.client(name)
-        assert client("GET", "k") is None
-        for command in ["PUBLISH news x", "SCRIPT LOAD return", "CONFIG SET notify-keyspace-events gxKE", "SET k v"]:
-            assert is_error(client(*command.split()), "NOPERM"), command
-    assert warning not in node.log(since_start=True)
+def test_adding_a_user_needs_a_majority(cluster):
+    first, second = nodes = cluster(2, partitions=8)
+    first.add_user("known", "read:carts")
+    second.stop()
+    until(lambda: not first.is_healthy(2) and "down" in first.gyre("status", code=None, admin=True).output, "the stop is noticed")
+    assert "more than half of the nodes" in first.gyre("user", "add", "new", admin=True, code=2).stderr
+    first.gyre("user", "revoke", "known", "read:carts", admin=True)
+    nodes.start()
+    first.gyre("user", "add", "new")
 
 
 MODIFIERS = """
@@ -140,9 +129,9 @@ def sample_commands(gyre, redis):
 
 
 @pytest.mark.parametrize("count", [30, pytest.param(1000, marks=pytest.mark.long)])
-def test_exact_rules_allow_no_more_than_in_redis(cluster, count):
+def test_rules_allow_no_more_than_in_redis(cluster, count):
     """REDIS_SERVER names the Redis or Valkey program, if it is not redis-server."""
-    (node,) = cluster(1, partitions=8, exact_acl="on")
+    (node,) = cluster(1, partitions=8)
     gyre = node.client()
     redis = cluster.redis(binary=os.environ.get("REDIS_SERVER", "redis-server")).client()
     commands = sample_commands(gyre, redis)
