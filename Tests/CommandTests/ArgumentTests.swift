@@ -33,7 +33,7 @@ struct ArgumentTests {
         }
         for word in ["-h", "--help"] {
             let put = try await Command.run(["put", "k", word], environment: environment)
-            #expect(put.code == 0 && put.out.contains("USAGE: gyre put"), "'\(word)': \(put)")
+            #expect(put.code == 64 && put.error.contains("-- KEY VALUE"), "'\(word)': \(put)")
         }
         #expect(try await node.gyre(["get", "k"]).out == "kept\n")
         #expect(try await node.gyre(["keys"]).out == "k\n")

@@ -85,7 +85,7 @@ struct OptionPlacementTests {
         #expect(before.code == after.code && before.error == after.error, "\(before)")
     }
 
-    @Test("client commands accept both spellings, and the last one counts")
+    @Test("client commands accept both spellings")
     func clientQuorums() async throws {
         let node = try await ServedNode.startUnsynced()
         for (reads, writes) in [("--r", "--w"), ("--reads", "--writes")] {
@@ -95,8 +95,7 @@ struct OptionPlacementTests {
             ]
             for line in lines { #expect(try await self.run("--node \(node.address) \(line)").code == 0, "\(line)") }
         }
-        #expect(try await self.run("--node \(node.address) put k v --w 7 --writes 1").code == 0)
-        #expect(try await self.run("--node \(node.address) put k v --writes 1 --w 7").code == 64)
+        #expect(try await self.run("--node \(node.address) put k v --w 7 --writes 1").code == 64)
         let shown = try await self.run("--node \(node.address) settings show r w").out.split(separator: "\n")
         #expect(shown.dropFirst().map { $0.prefix { $0 != " " } }.sorted() == ["reads", "writes"])
     }

@@ -45,7 +45,9 @@ struct StatusCommand: AsyncParsableCommand {
         try await self.cluster.withClient(adoptsNewCluster: self.watch) { client in
             if self.watch { return try await self.keepWatching(client) }
             if self.bloom {
-                for line in try await self.bloomLines(client) { StandardStreams.writeLine(line) }
+                let summary = try await self.bloomSummary(client)
+                for line in self.lines(summary) { StandardStreams.writeLine(line) }
+                if summary.nodes.contains(where: { $0.counts == nil }) { throw ExitCode.quorumMissed }
                 return
             }
             let summary = try await self.look(client)
@@ -73,14 +75,15 @@ struct StatusCommand: AsyncParsableCommand {
         }
     }
 
-    private func bloomLines(_ client: GyreClient) async throws -> [String] {
-        let summary = BloomSummary(try await client.gatherStatus(timeout: self.cluster.timeout.duration))
-        return self.cluster.json ? [summary.json.line] : summary.lines
+    private func bloomSummary(_ client: GyreClient) async throws -> BloomSummary {
+        BloomSummary(try await client.gatherStatus(timeout: self.cluster.timeout.duration))
     }
+
+    private func lines(_ summary: BloomSummary) -> [String] { self.cluster.json ? [summary.json.line] : summary.lines }
 
     private func keepWatching(_ client: GyreClient) async throws {
         try await keepShowing(every: self.interval.duration, json: self.cluster.json) {
-            if self.bloom { return try await self.bloomLines(client) }
+            if self.bloom { return self.lines(try await self.bloomSummary(client)) }
             let summary = try await self.look(client)
             return self.cluster.json ? [summary.json.line] : summary.lines(all: self.all)
         }

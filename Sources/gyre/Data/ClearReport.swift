@@ -1,7 +1,39 @@
+import ArgumentParser
 import GyreClient
 import GyreReports
 import NIOCore
 import Synchronization
+
+/// The options of the commands that delete many keys.
+struct ClearOptions: ParsableArguments {
+    @Flag(help: "Count the matching keys without deleting them.") var dryRun = false
+    @Flag(help: "Delete the matching keys without asking for confirmation at a terminal.") var yes = false
+
+    /// Deletes or counts the keys of a bucket that start with `prefix`.
+    func run(_ client: GyreClient, _ bucket: String, prefix: String? = nil, json: Bool) async throws {
+        guard !self.dryRun else { return try await countKeys(client, bucket, prefix: prefix, json: json) }
+        if !self.yes, Confirmation.isPossible {
+            let keys = prefix.map { "all keys that start with '\($0)'" } ?? "all keys"
+            try Confirmation.ask("Delete \(keys) in bucket '\(bucket)'?")
+        }
+        try await clearBucket(client, bucket, prefix: prefix, json: json)
+    }
+}
+
+private func countKeys(_ client: GyreClient, _ bucket: String, prefix: String?, json: Bool) async throws {
+    var count = 0
+    var cursor: String?
+    repeat {
+        let page = try await client.keys(bucket: bucket, prefix: ByteBuffer(string: prefix ?? ""), cursor: cursor)
+        count += page.names.count
+        cursor = page.cursor
+    } while cursor != nil
+    let document = JSONText.object([
+        ("bucket", .text(bucket)), ("prefix", prefix.map(JSONText.text) ?? .null),
+        ("keys_to_delete", .integer(Int64(count))),
+    ])
+    StandardStreams.writeLine(json ? document.line : "dry run: would delete \(countText(count, "key"))")
+}
 
 /// Deletes the keys of a bucket, shows the progress on a terminal, and prints a summary.
 func clearBucket(_ client: GyreClient, _ bucket: String, prefix: String? = nil, json: Bool) async throws {

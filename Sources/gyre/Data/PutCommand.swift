@@ -73,6 +73,18 @@ struct PutCommand: AsyncParsableCommand {
         }
     }
 
+    /// Rejects `put KEY --help`, which would print the help and exit with 0 although a script meant to store a value.
+    static func rejectHelpAsValue(in arguments: [String]) throws(CommandFailure) {
+        guard arguments.first == Self.configuration.commandName else { return }
+        let builtIn = CommandWords.helpFlags + ["--help-hidden", "--version", "--experimental-dump-help"]
+        guard let place = arguments.prefix(while: { $0 != "--" }).firstIndex(where: builtIn.contains) else { return }
+        var completed = arguments
+        completed[place] = "value"
+        guard (try? Gyre.parseAsRoot(completed)) is PutCommand else { return }
+        throw CommandFailure(
+            .usage, "nothing was stored, because \(arguments[place]) is an option; \(Self.dashAdvice)")
+    }
+
     func validate() throws {
         _ = try self.key()
         guard (self.value == nil) != (self.file == nil) else {
@@ -126,7 +138,8 @@ struct DeleteCommand: AsyncParsableCommand {
             the whole key atomically, as the Redis command DEL does.
 
             With --prefix, it deletes every matching key that exists when the command starts. Keys written after that \
-            are kept. If the command fails, run it again. To delete all keys in a bucket, use 'gyre bucket clear'.
+            are kept. At a terminal, it first asks for confirmation. If the command fails, run it again. To delete all \
+            keys in a bucket, use 'gyre bucket clear'.
             """
     )
 
@@ -134,6 +147,7 @@ struct DeleteCommand: AsyncParsableCommand {
     @Argument(help: "Key to delete.") var key: KeyText?
     @OptionGroup var encoded: EncodedKeyOption
     @Option(help: "Delete all keys that start with this prefix.") var prefix: String?
+    @OptionGroup var clear: ClearOptions
     @OptionGroup var quorums: QuorumOptions
     @Option(help: "How many of the W replicas must be owners rather than fallback nodes (PW).") var pw:
         ReplicaCountText?
@@ -172,7 +186,7 @@ struct DeleteCommand: AsyncParsableCommand {
     func run() async throws {
         try await self.cluster.withClient { client in
             guard let key = try self.encoded.key(or: self.key) else {
-                return try await clearBucket(client, self.bucket, prefix: self.prefix, json: self.cluster.json)
+                return try await self.clear.run(client, self.bucket, prefix: self.prefix, json: self.cluster.json)
             }
             var options = DeleteOptions()
             options.mode = try writeMode(context: self.context, blind: false)

@@ -13,7 +13,7 @@ struct ClientsCommand: AsyncParsableCommand {
             connections come first. The LAST column shows the last command. The list includes the connections of this \
             command, but not the connections that nodes open themselves.
 
-            With --json, 'missing' lists the nodes that did not respond. The exit code is 0 if any node responds. The \
+            With --json, 'missing' lists the nodes that did not respond. The exit code is 2 if there are any. The \
             field 'left_out' counts the connections that exceed the limit of the list.
             """
     )
@@ -25,6 +25,7 @@ struct ClientsCommand: AsyncParsableCommand {
             let summary = try await ClientsSummary.gather(
                 client, count: ConnectionsQuestion.countMax, timeout: self.cluster.timeout.duration)
             (self.cluster.json ? [summary.json.line] : Self.lines(summary)).forEach(StandardStreams.writeLine)
+            if !summary.missing.isEmpty { throw ExitCode.quorumMissed }
         }
     }
 

@@ -14,7 +14,7 @@ struct JobsCommand: AsyncParsableCommand {
             Lists repairs, bucket clears and flushes, data transfers for ring changes, rebuilds of lost disks, hinted \
             handoff and backups, regardless of who started them. Routine anti-entropy is not listed.
 
-            With --json, 'missing' lists the nodes that did not respond. The exit code is 0 if any node responds.
+            With --json, 'missing' lists the nodes that did not respond. The exit code is 2 if there are any.
             """
     )
 
@@ -24,6 +24,7 @@ struct JobsCommand: AsyncParsableCommand {
         try await self.cluster.withClient { client in
             let summary = try await JobsSummary.gather(client, timeout: self.cluster.timeout.duration)
             (self.cluster.json ? [summary.json.line] : Self.lines(summary)).forEach(StandardStreams.writeLine)
+            if !summary.missing.isEmpty { throw ExitCode.quorumMissed }
         }
     }
 

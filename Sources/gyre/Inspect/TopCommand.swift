@@ -17,7 +17,8 @@ struct TopCommand: AsyncParsableCommand {
             Rates cover the last ten seconds across all nodes and protocols. Each node counts every request up to \
             1,000 requests per second, and uses sampling above that rate.
 
-            With --json, 'missing' lists the nodes that did not respond. The exit code is 0 if any node responds.
+            With --json, 'missing' lists the nodes that did not respond. If the output is printed once, the exit \
+            code is then 2.
             """
     )
 
@@ -26,6 +27,9 @@ struct TopCommand: AsyncParsableCommand {
     @Flag(help: "Print once and exit, even on a terminal.") var once = false
     @Option(help: "Refresh interval, at least 100ms.") var interval = TimeText(seconds: 1)
     @OptionGroup var cluster: ClusterOptions
+
+    /// Whether the view refreshes.
+    var isLive: Bool { StandardStreams.isTerminal && !self.once && !self.cluster.json }
 
     func validate() throws {
         guard (1...LargestKeys.countMax).contains(self.count) else {
@@ -38,9 +42,11 @@ struct TopCommand: AsyncParsableCommand {
         try await self.cluster.withClient(adoptsNewCluster: true) { client in
             // Query once before the refresh loop, so that a wrong address or a missing permission ends the command.
             let summary = try await self.look(client)
-            if self.cluster.json { return StandardStreams.writeLine(summary.json.line) }
-            guard StandardStreams.isTerminal, !self.once else {
-                return Self.lines(summary, count: self.count).forEach(StandardStreams.writeLine)
+            guard self.isLive else {
+                let lines = self.cluster.json ? [summary.json.line] : Self.lines(summary, count: self.count)
+                lines.forEach(StandardStreams.writeLine)
+                if !summary.hottest.missing.isEmpty { throw ExitCode.quorumMissed }
+                return
             }
             try await keepShowing(every: self.interval.duration, json: false) {
                 self.screen(try await self.look(client))

@@ -1,5 +1,4 @@
 import ArgumentParser
-import Glibc
 import GyreClient
 import GyreMembership
 import GyreMessages
@@ -98,13 +97,10 @@ struct ReplicasCommand: AsyncParsableCommand {
         }
         if !self.force { try self.space.check(plan.space) }
         if self.yes { return }
-        guard isatty(STDIN_FILENO) == 1, !self.cluster.json else {
+        guard Confirmation.isPossible, !self.cluster.json else {
             throw CommandFailure(.usage, "nothing was changed; to apply the plan, add --yes")
         }
-        StandardStreams.writeErrorText("Change N to \(plan.after.replicas)? [y/N] ")
-        guard ["y", "yes"].contains(readLine()?.lowercased()) else {
-            throw CommandFailure(.usage, "nothing was changed")
-        }
+        try Confirmation.ask("Change N to \(plan.after.replicas)?")
     }
 
     /// Waits until every owner has finished the ring change and handed over the partitions that it no longer owns.

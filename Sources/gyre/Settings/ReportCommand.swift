@@ -14,7 +14,7 @@ struct ReportCommand: AsyncParsableCommand {
             information, the settings and recent log lines.
 
             It includes node names and addresses, bucket names and file paths. It does not include secrets, keys or \
-            values.
+            values. If a node does not respond, the report is written without it, and the exit code is 2.
             """
     )
 
@@ -27,15 +27,20 @@ struct ReportCommand: AsyncParsableCommand {
     func run() async throws {
         try await self.cluster.withClient { client in
             let report = try await BugReport.gather(client, timeout: self.cluster.timeout.duration)
-            // An unresponsive node does not fail the command, because it is often the subject of the report.
-            _ = ChosenNodes.tellOfSilent(report.answers)
-            let path = self.output ?? report.fileName
-            guard path != "-" else { return StandardStreams.write(lines: String(report.text.dropLast())) }
-            try Self.write(report.text, toNew: path)
-            let missing = report.answers.filter { (try? $0.result.get()) == nil }.map(\.member.name)
-            let receipt = JSONText.object([("file", .text(path)), ("missing", .list(missing.map(JSONText.text)))])
-            StandardStreams.writeLine(self.cluster.json ? receipt.line : "wrote \(path)")
+            // The report is written even if a node is unresponsive, because that node is often its subject.
+            let isPartial = ChosenNodes.tellOfSilent(report.answers)
+            try self.deliver(report)
+            if isPartial { throw ExitCode.quorumMissed }
         }
+    }
+
+    private func deliver(_ report: BugReport) throws {
+        let path = self.output ?? report.fileName
+        guard path != "-" else { return StandardStreams.write(lines: String(report.text.dropLast())) }
+        try Self.write(report.text, toNew: path)
+        let missing = report.answers.filter { (try? $0.result.get()) == nil }.map(\.member.name)
+        let receipt = JSONText.object([("file", .text(path)), ("missing", .list(missing.map(JSONText.text)))])
+        StandardStreams.writeLine(self.cluster.json ? receipt.line : "wrote \(path)")
     }
 
     private static func write(_ text: String, toNew path: String) throws {

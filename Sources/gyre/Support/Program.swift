@@ -24,11 +24,13 @@ enum Program {
         }
         do {
             let resolved = try CommandWords.resolved(arguments)
+            try PutCommand.rejectHelpAsValue(in: resolved)
             var command = try Gyre.parseAsRoot(resolved)
             guard type(of: command).configuration.subcommands.isEmpty else {
                 StandardStreams.writeError(lines: Gyre.helpMessage(for: type(of: command)))
                 self.end(.usage, "no subcommand was given; choose one from the list above", json: json)
             }
+            try GivenOptions.check(command, parsedFrom: resolved)
             try (command as? PutCommand)?.validateOrder(of: resolved)
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()

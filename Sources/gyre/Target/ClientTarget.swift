@@ -45,11 +45,20 @@ extension ClusterOptions {
         }
         target.nodes = target.nodes.map(HomePath.expanded)
         // Skip the client file: the admin socket needs no credentials, and must stay usable if that file is invalid.
-        if target.hasSocketsOnly { return target }
+        if target.hasSocketsOnly {
+            guard self.login.user == nil, self.login.secretFile == nil else {
+                throw CommandFailure(
+                    .usage, "--user and --secret-file have no effect on an admin socket, which has full access")
+            }
+            return target
+        }
         var file = try ClientFile.find()
         let named = self.login.namedUser
         if named.map({ $0 != file.user }) ?? self.tls.namesCertificate { file = file.anonymous }
         let user = named ?? file.user
+        guard user != nil || self.login.secretFile == nil else {
+            throw CommandFailure(.usage, "--secret-file has no effect without a user; add --user NAME")
+        }
         var saved = file.tls
         if target.nodes.isEmpty, let path = file.path, !file.nodes.isEmpty {
             target.nodes = file.nodes

@@ -20,14 +20,29 @@ package final class NodeProcess: Sendable {
     /// Starts a node without waiting for it.
     ///
     /// - Parameters:
-    ///   - options: the arguments after `serve`.
+    ///   - options: the arguments after `serve`. An option replaces an earlier one of the same name, unless it is a list.
     ///   - files: standard output replaces `FILES.out`. The log is appended to `FILES.log`, so it covers restarts.
     ///   - command: the program, optionally preceded by a wrapper such as `setpriv` and its arguments.
     package init(_ options: [String], files: String, command: [String] = [GyreProgram.path]) throws {
         self.outPath = files + ".out"
         self.log = NodeLog(files: files)
         self.process = try ChildProcess(
-            command[0], command.dropFirst() + ["serve"] + options, out: self.outPath, error: self.log.path)
+            command[0], command.dropFirst() + ["serve"] + Self.withoutReplaced(options), out: self.outPath,
+            error: self.log.path)
+    }
+
+    private static func withoutReplaced(_ words: [String]) -> [String] {
+        let lists = ["--seed", "--http-allowed-host", "--audit-bucket"]
+        var options: [[String]] = []
+        for word in words {
+            guard word.hasPrefix("--") || options.isEmpty else {
+                options[options.count - 1].append(word)
+                continue
+            }
+            if !lists.contains(word) { options.removeAll { $0[0] == word } }
+            options.append([word])
+        }
+        return options.flatMap(\.self)
     }
 
     /// Waits for the ready line, until `limit` after the start of the process. An error includes the end of the log.

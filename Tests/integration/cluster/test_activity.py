@@ -58,7 +58,7 @@ def counts(node, prefix, admin=False):
 
 
 def jobs(node, kind):
-    return [job for job in node.json("jobs")["jobs"] if job["kind"] == kind]
+    return [job for job in node.json("jobs", code=None)["jobs"] if job["kind"] == kind]
 
 
 def wait_for_job(node, kind, check=lambda _: True):
@@ -242,8 +242,13 @@ def test_a_dead_node_is_named_and_has_hints_kept(nodes):
     nodes[2].kill()
     for admin in (False, True):
         for command in ("top", "clients", "jobs"):
-            assert nodes[0].json(command, admin=admin)["missing"] == [{"node": "n3", "reason": "it does not respond (see 'gyre status')"}]
-            assert nodes[0].gyre(command, admin=admin).stdout.count("n3 is not included: it does not respond (see 'gyre status')\n") == 1
+            assert nodes[0].json(command, admin=admin, code=2)["missing"] == [
+                {"node": "n3", "reason": "it does not respond (see 'gyre status')"}
+            ]
+            assert (
+                nodes[0].gyre(command, admin=admin, code=2).stdout.count("n3 is not included: it does not respond (see 'gyre status')\n")
+                == 1
+            )
     nodes[0].gyre("put", "missed", "1")
     assert wait_for_job(nodes[0], "hints", lambda job: job["what"] == "storing writes for n3 until it is back")["total"] == 1
     nodes.start()
@@ -276,7 +281,7 @@ def test_a_transfer_is_shown_until_everything_has_moved(nodes):
     with repeating(join_and_leave):
         job = wait_for_job(nodes[0], "transfer", lambda job: job["unit"] == "partitions")
     assert job["what"] in ("fetching its new partitions", "handing over partitions that it no longer owns") and 0 < job["total"] <= 64, job
-    until(lambda: not nodes[0].json("jobs")["jobs"], "everything has moved")
+    until(lambda: not nodes[0].json("jobs", code=None)["jobs"], "everything has moved")
 
 
 # --- Users
