@@ -200,18 +200,16 @@ extension GyreClient {
     /// - Parameters:
     ///   - name: the name of the bucket.
     ///   - properties: 1 to 32 properties to set.
+    ///   - force: whether the conflict rule may change although the bucket has keys. Such a change can hide siblings or
+    ///     bring overwritten values back. Without `force`, a change of the rule needs the `list` permission.
     ///   - timeout: the time limit; nil for the client's default.
     /// - Returns: all properties of the bucket.
     /// - Throws: `GyreError`. A `badRequest` error names the invalid property, and means that nothing was changed.
     @discardableResult
     public func setBucket(
-        _ name: String, _ properties: [BucketProperty], timeout: Duration? = nil
+        _ name: String, _ properties: [BucketProperty], force: Bool = false, timeout: Duration? = nil
     ) async throws(GyreError) -> Bucket {
-        guard properties.count <= BucketChange.countMax else {
-            throw GyreError(.badRequest, "at most \(BucketChange.countMax) properties can be set in one request")
-        }
-        let request = ClientRequest.admin(.bucketSet(try Self.bucketName(name), properties.map(\.change)))
-        return try Self.bucket(in: await self.call(request, timeout: timeout))
+        try await self.setBucket(name, properties, makesStrict: false, force: force, timeout: timeout)
     }
 
     /// Fetches the properties of a key's bucket from an owner of the key, so that a stalled node delays only its own

@@ -66,13 +66,13 @@ struct BucketCommandTests {
         let node = try await ServedNode.start()
         _ = try await node.gyre(["put", "k", "one", "--blind", "--bucket", "b"])
         _ = try await node.gyre(["put", "k", "two", "--blind", "--bucket", "b"])
-        _ = try await node.gyre(["bucket", "set", "b", "conflicts=lww", "ttl=1h"])
+        _ = try await node.gyre(["bucket", "set", "b", "conflicts=lww", "ttl=1h", "--force"])
         #expect(try await node.gyre(["get", "k", "--bucket", "b"]).out == "two\n")
         _ = try await node.gyre(["put", "k", "three", "--bucket", "b"])
         let head = try await node.gyre(["get", "k", "--head", "--bucket", "b"]).out
         // What is left of the hour: a busy machine may take its time between the two commands.
         #expect((3_500...3_600).contains { head.contains("ttl \($0)s") }, "\(head)")
-        _ = try await node.gyre(["bucket", "set", "b", "conflicts=siblings"])
+        _ = try await node.gyre(["bucket", "set", "b", "conflicts=siblings", "--force"])
         #expect(try await node.gyre(["get", "k", "--bucket", "b"]).out == "three\n")
     }
 

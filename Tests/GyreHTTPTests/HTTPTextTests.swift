@@ -66,7 +66,7 @@ struct HTTPTextTests {
 
     @Test("queries are read with their limits")
     func queries() throws {
-        let query = try Query("r=quorum&w=2&pr=0&returnbody=true&r=one&x")
+        let query = try Query("r=one&w=2&pr=0&returnbody=true&x")
         #expect(try query.size("r") == .one)
         #expect(try query.size("w") == .count(2))
         #expect(try query.size("pr") == .standard)

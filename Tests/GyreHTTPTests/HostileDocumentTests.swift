@@ -1,8 +1,4 @@
-import GyreHTTP
-import NIOCore
 import Testing
-
-@testable import GyreHTTP
 
 @Suite("JSON documents from outside", .serialized)
 struct HostileDocumentTests {
@@ -37,20 +33,6 @@ struct HostileDocumentTests {
                 // The bound is the promise: these documents must not be expensive to refuse.
                 #expect(ContinuousClock.now - began < .seconds(10), "\(name)")
             }
-        }
-    }
-
-    @Test("are read one level deep; what is nested there is no value")
-    func fields() throws {
-        let text = #"{"t":"x","b":true,"i":7,"d":0.5,"n":null,"l":[1],"o":{"a":1}}"#
-        let fields = try #require(JSONFields(ByteBuffer(string: text))).all
-        #expect(fields.map(\.name) == ["b", "d", "i", "l", "n", "o", "t"])
-        #expect(
-            fields.map(\.value) == [.bool(true), .number(0.5), .integer(7), .nested, .null, .nested, .text("x")])
-        let most = (0..<JSONFields.countMax).map { "\"\($0)\":1" }.joined(separator: ",")
-        #expect(JSONFields(ByteBuffer(string: "{\(most)}")) != nil)
-        for text in ["", "7", "[]", "{\(most),\"x\":1}", "{\"a\":1", "{\"a\":1}x"] {
-            #expect(JSONFields(ByteBuffer(string: text)) == nil, "\(text.prefix(40))")
         }
     }
 }

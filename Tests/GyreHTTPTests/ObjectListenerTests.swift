@@ -253,6 +253,8 @@ struct ObjectListenerTests {
             for value in ["1", "2"] { _ = try await listener.ask("PUT", "/buckets/b/keys/k", body: value.utf8) }
             let got = try await listener.ask("GET", "/buckets/b/keys/k")
             #expect(got.status == 200 && got.text == "2")
+            #expect(try await listener.ask("DELETE", "/buckets/b/props").status == 400)
+            #expect(try await listener.ask("DELETE", "/buckets/b/keys/k").status == 204)
             #expect(try await listener.ask("DELETE", "/buckets/b/props").status == 204)
             #expect(try await listener.ask("GET", "/buckets/b/props").text.contains(#""allow_mult":true"#))
             for body in [

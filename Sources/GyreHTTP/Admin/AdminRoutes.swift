@@ -46,7 +46,9 @@ struct AdminRoutes: Sendable {
         case .page: return StatusPage.answer
         case .ping: return Answer(.ok, "text/plain", "OK")
         case .healthz: return Answer(.ok, "text/plain", "ok\n")
-        case .readyz: return await self.readiness(asReplica: query.bytes("replica") != nil)
+        case .readyz:
+            let asReplica = query.bytes("replica")?.readableBytes == 0 ? true : try query.flag("replica")
+            return await self.readiness(asReplica: asReplica)
         case .stats:
             let count = try query.integer("seconds", in: 1...StatsSnapshot.samplesMax) ?? 1
             return Answer(json: StatsDocument.text(self.board.samples, last: count, of: self.server.node))
@@ -68,34 +70,33 @@ struct AdminRoutes: Sendable {
 
     // MARK: - Repair
 
-    /// `POST /v1/repair`. It takes the options of `gyre repair` in a JSON body or in the query, which has precedence.
+    /// `POST /v1/repair`. It takes the options of `gyre repair` in a JSON body or in the query.
     func startRepair(_ query: Query, _ body: ByteBuffer) async throws(Refusal) -> Answer {
         var options = RepairOptions()
-        if body.readableBytes > 0 {
-            guard let fields = JSONFields(body) else {
-                throw .badRequest("the body must be a JSON object with at most \(JSONFields.countMax) fields")
-            }
-            for (name, value) in fields.all {
-                switch (name, value) {
-                case ("bucket", .text(let text)) where Self.isBucketName(text): options.bucket = text
-                case ("node", .text(let text)): options.node = text
-                case ("partition", .integer(let number)) where Self.partitions.contains(number):
-                    options.partition = number
-                case ("dry_run", .bool(let flag)), ("dryrun", .bool(let flag)): options.isDry = options.isDry || flag
-                default:
-                    throw .badRequest(
-                        "the field '\(name.prefix(40))' is unknown or has an invalid value",
-                        try: "the fields are bucket (string), node (string), partition (integer) and dry_run (boolean)")
-                }
+        options.bucket = try query.text("bucket")
+        options.node = try query.text("node")
+        options.partition = try query.integer("partition", in: Self.partitions)
+        var isDry: Bool?
+        func set<Value: Equatable>(_ option: inout Value?, to value: Value, _ name: String) throws(Refusal) {
+            guard option ?? value == value else { throw .badRequest("the values of \(name) contradict each other") }
+            option = value
+        }
+        for name in ["dry_run", "dryrun"] where query.bytes(name) != nil { try set(&isDry, to: query.flag(name), name) }
+        let fields = body.readableBytes == 0 ? [] : try JSONObject(JSONBody.small(body), in: "the body").fields
+        for (name, value) in fields {
+            switch (name, value) {
+            case ("bucket", .text(let text)) where Self.isBucketName(text): try set(&options.bucket, to: text, name)
+            case ("node", .text(let text)): try set(&options.node, to: text, name)
+            case ("partition", .integer(let number)) where Self.partitions.contains(Int(number)):
+                try set(&options.partition, to: Int(number), name)
+            case ("dry_run", .bool(let flag)), ("dryrun", .bool(let flag)): try set(&isDry, to: flag, name)
+            default:
+                throw .badRequest(
+                    "the field '\(name.prefix(40))' is unknown or has an invalid value",
+                    try: "the fields are bucket (string), node (string), partition (integer) and dry_run (boolean)")
             }
         }
-        if let bucket = try query.text("bucket") { options.bucket = bucket }
-        if let node = try query.text("node") { options.node = node }
-        if let partition = try query.integer("partition", in: Self.partitions) { options.partition = partition }
-        if query.bytes("dry_run") != nil { options.isDry = try query.flag("dry_run") }
-        // Accept other spellings of the dry-run option. Unknown parameters are ignored, so a misspelled dry run would
-        // otherwise start a real repair.
-        for alias in ["dryrun", "dry-run", "dryRun"] where try query.flag(alias) { options.isDry = true }
+        options.isDry = isDry ?? false
         do throws(GyreError) {
             let progress = try await self.internalClient.startRepair(options)
             let details = await self.internalClient.details(of: progress, startedWith: options)

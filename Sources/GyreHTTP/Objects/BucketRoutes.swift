@@ -1,6 +1,8 @@
 import GyreBase
+import GyreClient
 import GyreMessages
 import GyreReports
+import GyreServer
 import HTTPTypes
 import HummingbirdCore
 import NIOCore
@@ -12,26 +14,39 @@ struct BucketRoutes: Sendable {
 
     let objects: ObjectRoutes
 
-    private var timeout: TimeSpan { self.objects.limits.requestTimeout }
-
     /// `GET /buckets/B/props`.
-    func properties(of bucket: BucketName) async throws(Refusal) -> Answer {
-        try await self.document(.admin(.bucketShow(bucket)), .ok)
+    func properties(of bucket: BucketName, _ query: Query) async throws(Refusal) -> Answer {
+        let limits = self.objects.limits
+        let (record, report) = try await self.show(bucket, try query.timeout(limits) ?? limits.requestTimeout)
+        return Answer(json: BucketDocument.text(record, report))
     }
 
     /// `PUT /buckets/B/props`.
     func setProperties(of bucket: BucketName, _ body: ByteBuffer) async throws(Refusal) -> Answer {
-        guard case .buckets(let report) = try await self.objects.ask(.admin(.bucketShow(bucket)), self.timeout) else {
-            throw Refusal(.unexpectedResponse)
-        }
-        let changes = try BucketDocument.changes(in: body, report)
-        if !changes.isEmpty { _ = try await self.document(.admin(.bucketSet(bucket, changes)), .ok) }
-        return Answer(.noContent)
+        let document = try JSONBody.small(body)
+        let (record, report) = try await self.show(bucket, self.changeTimeout)
+        return try await self.apply(try BucketDocument.update(in: document, record, report), to: bucket)
     }
 
     /// `DELETE /buckets/B/props`.
     func resetProperties(of bucket: BucketName) async throws(Refusal) -> Answer {
-        _ = try await self.document(.admin(.bucketSet(bucket, BucketDocument.reset)), .ok)
+        try await self.apply(BucketUpdate(BucketDocument.reset), to: bucket)
+    }
+
+    /// The timeout for each step of a change. The request as a whole has a deadline that is usually shorter.
+    private var changeTimeout: TimeSpan { self.objects.limits.requestTimeoutMax }
+
+    private func apply(_ update: BucketUpdate, to bucket: BucketName) async throws(Refusal) -> Answer {
+        let changes: [BucketChange]
+        do throws(GyreError) {
+            changes = try await update.checkedChanges(of: bucket) { request throws(GyreError) in
+                let sent = self.objects.local.submit(request, timeout: self.changeTimeout, trace: RequestTrace.current)
+                let response = (try? await sent.get()) ?? .failed(.unexpectedResponse)
+                if case .failed(let failure) = response { throw GyreError(failure, isRead: true) }
+                return response
+            }
+        } catch { throw Refusal(error) }
+        if !changes.isEmpty { _ = try await self.objects.ask(.admin(.bucketSet(bucket, changes)), self.changeTimeout) }
         return Answer(.noContent)
     }
 
@@ -49,7 +64,7 @@ struct BucketRoutes: Sendable {
                 try: "add keys=true to the query, or keys=stream to get one JSON document per page")
         }
         let prefix = try Self.prefix(query)
-        let properties = withProperties ? try await self.properties(of: bucket).body : ByteBuffer()
+        let properties = withProperties ? try await self.properties(of: bucket, query).body : ByteBuffer()
         return try await self.listing(
             ListRequest(bucket: bucket.bytes, prefix: prefix), "keys", isStream: isStream, query, behind: properties
         ) { visible($0, bucket.bytes) }
@@ -77,7 +92,8 @@ struct BucketRoutes: Sendable {
         visible: @escaping @Sendable ([ByteBuffer]) -> [ByteBuffer] = { $0 }
     ) async throws(Refusal) -> Answer {
         let writer = ListingWriter(word: word, isStream: isStream, escapes: try Self.escapes(query), behind: document)
-        let page = try await self.page(first)
+        let timeout = try query.timeout(self.objects.limits)
+        let page = try await self.page(first, timeout: timeout)
         var answer = Answer(.ok)
         answer.fields[.contentType] = "application/json"
         answer.stream = { out in
@@ -89,7 +105,7 @@ struct BucketRoutes: Sendable {
                 guard let next = page.next else { break }
                 var request = first
                 request.from = next
-                page = try await self.page(request)
+                page = try await self.page(request, timeout: timeout)
             }
             try await out.write(writer.end())
             try await out.finish(nil)
@@ -106,14 +122,14 @@ struct BucketRoutes: Sendable {
         return prefix
     }
 
-    func page(_ request: ListRequest) async throws(Refusal) -> ListedNames {
-        guard case .listed(let names) = try await self.objects.ask(.list(request), self.listTimeout) else {
+    func page(_ request: ListRequest, timeout: TimeSpan? = nil) async throws(Refusal) -> ListedNames {
+        guard case .listed(let names) = try await self.objects.ask(.list(request), timeout ?? self.listTimeout) else {
             throw Refusal(.internalServerError, "failed", "the node sent an unexpected response")
         }
         return names
     }
 
-    /// The timeout for one page of a listing. It is long because the node may have to scan many keys of other buckets.
+    /// The default timeout for one page of a listing. It is long because the node may have to scan many keys of other buckets.
     private var listTimeout: TimeSpan { .seconds(10) }
 
     private static func escapes(_ query: Query) throws(Refusal) -> Bool {
@@ -125,10 +141,10 @@ struct BucketRoutes: Sendable {
         }
     }
 
-    private func document(_ request: ClientRequest, _ status: HTTPResponse.Status) async throws(Refusal) -> Answer {
-        guard case .buckets(let report) = try await self.objects.ask(request, self.timeout),
+    private func show(_ bucket: BucketName, _ timeout: TimeSpan) async throws(Refusal) -> (BucketRecord, BucketReport) {
+        guard case .buckets(let report) = try await self.objects.ask(.admin(.bucketShow(bucket)), timeout),
             let record = report.buckets.first
-        else { throw Refusal(.internalServerError, "failed", "the node sent an unexpected response") }
-        return Answer(status, json: BucketDocument.text(record, report))
+        else { throw ObjectRoutes.unexpectedResponse }
+        return (record, report)
     }
 }

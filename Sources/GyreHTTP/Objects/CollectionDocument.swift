@@ -6,84 +6,29 @@ import NIOCore
 
 /// Parses a Riak client's JSON update of a set or a map.
 struct CollectionDocument {
-    /// The whole document, or the part of it that updates one field.
-    private struct Document {
-        var text: String?
-        var number: Int64?
-        var added: [String] = []
-        var removed: [String] = []
-        /// The updates of nested fields, sorted by name.
-        var updated: [(name: String, value: Document)] = []
-        var context: String?
+    private static let setFields = ["add", "add_all", "remove", "remove_all"]
+    private static let mapFields = ["update", "remove"]
 
-        private struct Misfit: Error {}
-
-        /// If several fields have the same name, the first is used. A null field is treated as absent.
-        init(_ value: JSONText, depth: Int) throws {
-            switch value {
-            case .text(let text): self.text = text
-            case .integer(let number): self.number = number
-            case .object(let fields) where depth <= MapField.depthMax: try self.read(fields, depth: depth)
-            default: throw Misfit()
-            }
-        }
-
-        private mutating func read(_ fields: [(String, JSONText)], depth: Int) throws {
-            func field<Value>(_ name: String, _ take: (JSONText) throws -> Value) rethrows -> Value? {
-                guard let value = fields.first(where: { $0.0 == name })?.1 else { return nil }
-                if case .null = value { return nil }
-                return try take(value)
-            }
-            func text(_ value: JSONText) throws -> String {
-                if case .text(let text) = value { text } else { throw Misfit() }
-            }
-            func number(_ value: JSONText) throws -> Int64 {
-                if case .integer(let number) = value { number } else { throw Misfit() }
-            }
-            // Reads a field that contains either one name or a list of names.
-            func names(_ name: String) throws -> [String] {
-                try field(name) { if case .list(let all) = $0 { try all.map(text) } else { [try text($0)] } } ?? []
-            }
-            self.text = try field("assign", text)
-            self.context = try field("context", text)
-            self.number = try field("increment", number)
-            if let decrement = try field("decrement", number) {
-                guard self.number == nil, decrement != .min else { throw Misfit() }
-                self.number = -decrement
-            }
-            self.added = try names("add") + names("add_all")
-            self.removed = try names("remove") + names("remove_all")
-            self.updated =
-                try field("update") { value in
-                    guard case .object(let all) = value else { throw Misfit() }
-                    var seen: Set<[UInt8]> = []
-                    return try all.filter { seen.insert(Array($0.0.utf8)).inserted }.sorted { $0.0 < $1.0 }.map {
-                        ($0.0, try Document($0.1, depth: depth + 1))
-                    }
-                } ?? []
-        }
-    }
-
-    /// The requested change. As in Riak, removals are applied first, and affect only what the client has seen.
+    /// The requested change. Removals are applied first, and affect only what the client has seen.
     private(set) var change: CollectionChange
     private let type: DataType
     private var bytes = 0
 
-    init(_ type: DataType, _ body: ByteBuffer, of name: ObjectName) throws(Refusal) {
-        let help =
-            type == .sets
-            ? "{\"add\":\"a\"}, {\"add_all\":[\"a\",\"b\"]}, {\"remove\":\"a\"} or {\"remove_all\":[\"a\",\"b\"]}"
-            : "{\"update\":{\"name_register\":\"text\",\"name_counter\":1},\"remove\":[\"name_register\"]}, "
-                + "with maps nested at most \(MapField.depthMax) levels deep"
-        guard let document = JSONReader.read(body).flatMap({ try? Document($0, depth: 0) }) else {
-            throw .badRequest("the body must be a JSON document such as \(help)")
+    /// - Throws: 400 unless every part of the document can take effect.
+    init(_ type: DataType, _ document: JSONText, of name: ObjectName) throws(Refusal) {
+        let known = (type == .sets ? Self.setFields : Self.mapFields) + ["context"]
+        let object = try JSONObject(document, in: "the body", known: known)
+        var seen: VersionVector?
+        if let context = object["context"] {
+            guard case .text(let text) = context else { throw .badRequest("the causal context must be a string") }
+            seen = try ObjectRequest.seen(text, of: name, in: "context")
         }
-        let seen = try ObjectRequest.seen(document.context, of: name, in: "context")
         self.change = CollectionChange(kind: type.kind, edits: [], seen: seen)
         self.type = type
-        if type == .sets { try self.changeSet(document, at: "") } else { try self.changeMap(document, at: "") }
+        if type == .sets { try self.changeSet(object, at: "") } else { try self.changeMap(object, at: "", depth: 0) }
         guard !self.change.edits.isEmpty else {
-            throw .badRequest("the body contains no changes; send a JSON document such as \(help)")
+            let example = type == .sets ? #"{"add":"a"}"# : #"{"update":{"name_register":"text","visits_counter":1}}"#
+            throw .badRequest("the body contains no changes", try: "send a document such as \(example)")
         }
     }
 
@@ -101,14 +46,35 @@ struct CollectionDocument {
         try self.note(name) { isSet ? .add($0) : .put(field: $0, value: ByteBuffer()) }
     }
 
-    private mutating func changeSet(_ document: Document, at path: String) throws(Refusal) {
-        for name in document.removed { try self.note(path + name) { .remove($0) } }
-        for name in document.added { try self.add(path + name) }
+    /// Reads a field that contains either one name or a list of names.
+    private static func names(_ field: String, in object: JSONObject) throws(Refusal) -> [String] {
+        guard let value = object[field] else { return [] }
+        let items: [JSONText] = if case .list(let all) = value { all } else { [value] }
+        var names: [String] = []
+        for item in items {
+            guard case .text(let name) = item else {
+                throw .badRequest("'\(field)' must be a string or a list of strings")
+            }
+            names.append(name)
+        }
+        return names
     }
 
-    private mutating func changeMap(_ document: Document, at path: String) throws(Refusal) {
+    private mutating func changeSet(_ object: JSONObject, at path: String) throws(Refusal) {
+        for field in ["remove", "remove_all"] {
+            for name in try Self.names(field, in: object) { try self.note(path + name) { .remove($0) } }
+        }
+        for field in ["add", "add_all"] {
+            for name in try Self.names(field, in: object) { try self.add(path + name) }
+        }
+    }
+
+    private mutating func changeMap(_ object: JSONObject, at path: String, depth: Int) throws(Refusal) {
+        guard depth <= MapField.depthMax else {
+            throw .badRequest("maps can be nested at most \(MapField.depthMax) levels deep")
+        }
         var removed: Set<[UInt8]> = []
-        for name in document.removed where removed.insert(Array(name.utf8)).inserted {
+        for name in try Self.names("remove", in: object) where removed.insert(Array(name.utf8)).inserted {
             let (field, key) = try Self.field(name, at: path)
             if field == .register || field == .counter {
                 try self.note(key) { .remove($0) }
@@ -116,23 +82,44 @@ struct CollectionDocument {
                 try self.note(key + "\0") { .removeFields(prefix: $0) }
             }
         }
-        for (name, value) in document.updated {
+        guard let updates = object["update"] else { return }
+        var updated: Set<[UInt8]> = []
+        for (name, value) in try JSONObject(updates, in: "'update'").fields {
             let (field, key) = try Self.field(name, at: path)
+            guard !path.isEmpty || updated.insert(Array(key.utf8)).inserted else {
+                throw .badRequest(
+                    "a register and a counter cannot both be named '\(key.prefix(100))', "
+                        + "because they are stored in the same hash field")
+            }
             let count = self.change.edits.count
-            switch (field, value.text, value.number) {
-            case (.register, let text?, nil): try self.note(key) { .put(field: $0, value: ByteBuffer(string: text)) }
-            case (.counter, nil, let number?): try self.note(key) { .increment(field: $0, by: number) }
-            case (.flag, "enable", nil): try self.add(key + "\0on")
-            case (.flag, "disable", nil):
-                try self.note(key + "\0on") { .remove($0) }
-                try self.add(key + "\0")
-            case (.set, nil, nil): try self.changeSet(value, at: key + "\0")
-            case (.map, nil, nil): try self.changeMap(value, at: key)
-            default: break
-            }
+            try self.update(field, named: name, key: key, with: value, depth: depth)
             guard self.change.edits.count > count else {
-                throw .badRequest("the value of '\(name.prefix(100))' does not match the type that its name ends in")
+                throw .badRequest("the update of '\(name.prefix(100))' contains no changes")
             }
+        }
+    }
+
+    private mutating func update(
+        _ field: MapField, named name: String, key: String, with value: JSONText, depth: Int
+    ) throws(Refusal) {
+        var place: String { "the update of '\(name.prefix(100))'" }
+        switch field {
+        case .register:
+            var assigned: JSONText? = value
+            if case .object = value { assigned = try JSONObject(value, in: place, known: ["assign"])["assign"] }
+            guard case .text(let text)? = assigned else { throw .badRequest("\(place) must be a string") }
+            try self.note(key) { .put(field: $0, value: ByteBuffer(string: text)) }
+        case .counter:
+            let amount = try CounterUpdate.amount(in: value, place)
+            try self.note(key) { .increment(field: $0, by: amount) }
+        case .flag:
+            guard case .text(let word) = value, word == "enable" || word == "disable" else {
+                throw .badRequest("\(place) must be \"enable\" or \"disable\"")
+            }
+            if word == "disable" { try self.note(key + "\0on") { .remove($0) } }
+            try self.add(key + (word == "enable" ? "\0on" : "\0"))
+        case .set: try self.changeSet(JSONObject(value, in: place, known: Self.setFields), at: key + "\0")
+        case .map: try self.changeMap(JSONObject(value, in: place, known: Self.mapFields), at: key, depth: depth + 1)
         }
     }
 
@@ -142,7 +129,8 @@ struct CollectionDocument {
             throw .badRequest(
                 "the field name '\(name.prefix(100))' must end in _register, _counter, _flag, _set or _map")
         }
-        if path.isEmpty, field == .register || field == .counter {
+        // A leading zero byte would make the name a path.
+        if path.isEmpty, field == .register || field == .counter, name.utf8.first != 0 {
             return (field, String(name.dropLast(field.rawValue.count)))
         }
         guard !name.utf8.contains(0), path.utf8.count + name.utf8.count < MapField.pathBytesMax else {

@@ -13,6 +13,7 @@ extension ObjectRoutes {
     /// `GET`: returns the contents of the set or map.
     func show(_ type: DataType, _ request: ObjectRequest) async throws(Refusal) -> Answer {
         var key = try await self.readKey(request)
+        try type.check(key)
         let all = try Refusal.on { () throws(KeyError) in try key.collection(type.kind) }
         guard key.exists else {
             return Answer(.notFound, json: .object([("type", .text(type.name)), ("error", .text("notfound"))]))
@@ -21,8 +22,12 @@ extension ObjectRoutes {
     }
 
     /// `POST`: applies the additions and removals in the document as one change.
-    func change(_ type: DataType, _ body: ByteBuffer, _ request: ObjectRequest) async throws(Refusal) -> Answer {
-        var change = try CollectionDocument(type, body, of: request.name).change
+    func change(
+        _ type: DataType, _ body: ByteBuffer, _ request: ObjectRequest, _ memory: MemoryBudget
+    ) async throws(Refusal) -> Answer {
+        let (document, reservedBytes) = try JSONBody.large(body, in: memory)
+        defer { memory.give(reservedBytes) }
+        var change = try CollectionDocument(type, document, of: request.name).change
         change.returnsMembers = request.returnsBody
         let outcome = try await self.apply(.change(change), to: request, takesLock: true)
         guard case .changed(let context, let listing) = outcome else { throw Self.unexpectedResponse }
@@ -68,10 +73,10 @@ extension DataType {
 
     /// Refuses a key that holds a value of another type.
     func check(_ key: KeyState) throws(Refusal) {
-        var key = key
-        try Refusal.on { () throws(KeyError) in
-            if self == .counters { _ = try key.integer() } else { _ = try key.collection(self.kind) }
+        guard !key.exists || key.kind == (self == .counters ? nil : self.kind) else {
+            throw .wrongType(key.kind, of: key.name)
         }
+        if self == .counters { _ = try Refusal.on { () throws(KeyError) in try key.integer() } }
     }
 }
 

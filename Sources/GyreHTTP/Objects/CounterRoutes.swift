@@ -12,6 +12,7 @@ extension ObjectRoutes {
     /// `GET`: returns the counter's value.
     func count(_ request: ObjectRequest) async throws(Refusal) -> Answer {
         let key = try await self.readKey(request)
+        guard key.kind == nil else { throw .wrongType(key.kind, of: key.name) }
         guard let sum = try Refusal.on({ () throws(KeyError) in try key.integer() }) else {
             return Answer(.notFound, json: .object([("type", .text("counter")), ("error", .text("notfound"))]))
         }
@@ -20,7 +21,8 @@ extension ObjectRoutes {
 
     /// `POST`: changes the counter. The body is `{"increment":N}`, `{"decrement":N}` or a plain number.
     func add(_ body: ByteBuffer, to request: ObjectRequest) async throws(Refusal) -> Answer {
-        let outcome = try await self.apply(.increment(by: try Self.change(in: body)), to: request, takesLock: false)
+        let amount = try CounterUpdate.amount(in: JSONBody.small(body), "the body")
+        let outcome = try await self.apply(.increment(by: amount), to: request, takesLock: false)
         guard case .incremented(let sum) = outcome else { throw Self.unexpectedResponse }
         guard request.returnsBody else { return Answer(.noContent) }
         // The increment is already stored, so a failed read must not be reported: the client would increment again. For
@@ -36,19 +38,21 @@ extension ObjectRoutes {
     private static func document(_ sum: Int64) -> Answer {
         Answer(json: .object([("type", .text("counter")), ("value", .integer(sum))]))
     }
+}
 
-    private static func change(in body: ByteBuffer) throws(Refusal) -> Int64 {
-        let text = body.readableBytes <= 32 ? String(buffer: body) : ""
-        let words = text.split(whereSeparator: \.isWhitespace)
-        if words.count == 1, let number = Int64(words[0]) { return number }
-        let fields = (JSONFields(body)?.all ?? []).filter { $0.value != JSONInput.null }
-        let changes = fields.filter { $0.name == "increment" || $0.name == "decrement" }
-        guard changes.count < 2 else { throw .badRequest("the body must not have both increment and decrement") }
-        switch changes.first {
-        case ("increment", .integer(let number))?: return Int64(number)
-        case ("decrement", .integer(let number))? where number != .min: return -Int64(number)
-        default: break
+/// Parses the update of a counter, by itself or in a map.
+enum CounterUpdate {
+    /// Returns the amount to add. `place` names the update in error messages.
+    static func amount(in value: JSONText, _ place: @autoclosure () -> String) throws(Refusal) -> Int64 {
+        if case .integer(let number) = value { return number }
+        if case .object = value {
+            let object = try JSONObject(value, in: place(), known: ["increment", "decrement"])
+            switch (object["increment"], object["decrement"]) {
+            case (.integer(let number)?, nil): return number
+            case (nil, .integer(let number)?) where number != .min: return -number
+            default: break
+            }
         }
-        throw .badRequest("the body must be an integer, {\"increment\":N} or {\"decrement\":N}")
+        throw .badRequest("\(place()) must be an integer, {\"increment\":N} or {\"decrement\":N}")
     }
 }

@@ -72,9 +72,11 @@ struct ObjectAnswer {
         return others.allSatisfy { MediaChoice.prefers(SiblingsDocument.mediaType, to: $0, accept) }
     }
 
-    /// Whether the client asked for the JSON document of a collection. That would expose the collection's internal
-    /// encoding, which the client might merge and write back.
-    var hasWrongType: Bool { self.wantsDocument && self.versions.contains { $0.collectionKind != nil } }
+    /// Whether the response would contain the internal encoding of a collection, or list nothing but collections.
+    var hasWrongType: Bool {
+        let collections = self.versions.count { $0.collectionKind != nil }
+        return collections > 0 && (self.wantsDocument || self.wantsParts || collections == self.versions.count)
+    }
 
     /// The entity tag of the response, without quotes. Nil if there are no versions.
     var tag: String? {

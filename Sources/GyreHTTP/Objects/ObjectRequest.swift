@@ -42,10 +42,7 @@ struct ObjectRequest {
         self.returnsBody = try query.flag("returnbody")
         self.includesContext = try query.flag("include_context", standard: true)
         self.vtag = try query.text("vtag")
-        let most = limits.requestTimeoutMax.wholeMilliseconds
-        self.timeout =
-            try query.integer("timeout", in: 1...Int(most)).map { TimeSpan.milliseconds(Int64($0)) }
-            ?? limits.requestTimeout
+        self.timeout = try query.timeout(limits) ?? limits.requestTimeout
         self.seen = try Self.seen(fields[.vectorClock], of: name)
         self.conditions = try Conditions(fields, of: name)
         self.accept = fields[.accept]
@@ -82,14 +79,21 @@ struct ObjectRequest {
                 MetadataField(
                     name: ByteBuffer(substring: name), value: try Self.kept(field.value, field.name.rawName)))
         }
+        let metadata: VersionMetadata
         do throws(DecodeError) {
-            return try VersionMetadata(contentType: type, fields: kept)
+            metadata = try VersionMetadata(contentType: type, fields: kept)
         } catch {
             throw .badRequest(
                 "the metadata is too large: Content-Type is limited to \(VersionMetadata.contentTypeBytesMax) bytes, "
                     + "and X-Riak-Meta-* to \(VersionMetadata.fieldsMax) headers of "
                     + "\(VersionMetadata.fieldBytesMax) bytes each")
         }
+        guard Collection.Kind(metadata) == nil else {
+            throw .badRequest(
+                "the content type '\(String(buffer: type))' is reserved for collections",
+                try: "use the routes under /types/sets or /types/maps")
+        }
+        return metadata
     }
 
     /// Converts a header value for storage. The HTTP library replaces invalid UTF-8 with U+FFFD, so that character is

@@ -33,9 +33,10 @@ struct ObjectRoutes: Sendable {
 
     /// `GET` and `HEAD`.
     func read(_ request: ObjectRequest) async throws(Refusal) -> Answer {
-        let siblings = try Self.siblings(in: try await self.get(request))
+        let response = try await self.get(request)
+        let siblings = try Self.siblings(in: response)
         let found = self.answer(request, siblings, vtag: request.vtag)
-        guard !found.hasWrongType else { throw Refusal(Failure(KeyError.wrongType)) }
+        guard !found.hasWrongType else { return try self.answerForCollection(request, response, siblings) }
         // Preconditions are ignored if the key does not exist (RFC 9110 §13.2.1).
         guard let tag = found.tag else { return found.notFound }
         switch request.conditions.verdict(on: found.versions, at: self.local.clusterTime, answer: tag) {

@@ -16,6 +16,8 @@ package struct HTTPLimits: Sendable {
     package var bodiesBytesMax = 128 << 20
     /// The default timeout of a key operation in the node.
     package var requestTimeout = TimeSpan.seconds(1)
+    /// The default timeout of a change to bucket properties or repairs.
+    package var changeTimeout = TimeSpan.seconds(5)
     /// The largest `timeout` parameter. A request with a larger one gets 400.
     package var requestTimeoutMax = TimeSpan.seconds(60)
     /// The connection is closed if a request does not arrive completely within this time.

@@ -96,46 +96,46 @@ struct HTTPRoutes: Sendable {
         let query = try Query(parts.count > 1 ? parts[1] : "")
         let route = try Route(path: parts.first ?? "", query)
         try Self.checkOrigin(request)
-        let listsKeys = try query.text("keys").map { $0 != "false" } ?? false
         let use = HTTPUse(
-            route, request.method, listsKeys: listsKeys, returnsBody: (try? query.flag("returnbody")) == true)
-        let requester = try await self.access.check(use, request, channel)
+            route, request.method, listsKeys: try query.listsKeys(),
+            returnsBody: (try? query.flag("returnbody")) == true)
+        let work: @Sendable () async throws -> Answer = {
+            let requester = try await self.access.check(use, request, channel)
+            try RequestCheck(route: route, method: request.method, query: query).run(request.headers, body)
+            return try await self.dispatch(route, query, request, body, for: requester, channel)
+        }
+        guard use.isChange else { return try await work() }
+        // An administrative change waits for the audit log and the disk, and neither has a timeout of its own.
+        let timeout = try query.timeout(self.limits) ?? self.limits.changeTimeout
+        return try await Answer.within(timeout, on: channel.eventLoop, work)
+    }
+
+    /// Serves a request that has passed `RequestCheck`.
+    private func dispatch(
+        _ route: Route, _ query: Query, _ request: Request, _ body: ByteBuffer, for requester: Requester,
+        _ channel: any Channel
+    ) async throws -> Answer {
         let visible: BucketRoutes.Filter = { [users = self.access.server.access] in
             users.visible($0, in: $1, to: requester)
         }
-        guard Self.isRead(request) || !route.isOnlyRead else { throw Self.notAllowed("GET, HEAD") }
         switch route {
         case .object(let name): return try await self.object(name, query, request, body)
         case .typed(let name, let type): return try await self.typed(name, type, query, request, body)
         case .newTyped(let bucket, let type): return try await self.newTyped(in: bucket, type, query, request, body)
         case .typeProperties(let type): return type.properties
+        case .keys(let bucket) where request.method == .post:
+            return try await self.newObject(in: bucket, query, request, body, place: ("buckets", "/keys"))
         case .keys(let bucket):
-            switch request.method {
-            case .get, .head: return try await self.buckets.keys(of: bucket, query, visible)
-            case .post: return try await self.newObject(in: bucket, query, request, body, place: ("buckets", "/keys"))
-            default: throw Self.notAllowed("GET, HEAD, POST")
-            }
-        case .oldBucket(let bucket):
-            switch request.method {
-            case .get, .head:
-                guard let keys = try query.text("keys"), keys != "false" else {
-                    return try await self.buckets.properties(of: bucket)
-                }
-                return try await self.buckets.keys(
-                    of: bucket, query, visible, withProperties: try query.text("props") != "false")
-            case .put: return try await self.buckets.setProperties(of: bucket, try Self.document(body))
-            case .post: return try await self.newObject(in: bucket, query, request, body, place: ("riak", ""))
-            default: throw Self.notAllowed("GET, HEAD, PUT, POST")
-            }
+            return try await self.buckets.keys(of: bucket, query, visible, withProperties: try query.flag("props"))
+        case .oldBucket(let bucket) where request.method == .post:
+            return try await self.newObject(in: bucket, query, request, body, place: ("riak", ""))
+        case .oldBucket(let bucket), .properties(let bucket):
+            if request.method == .put { return try await self.buckets.setProperties(of: bucket, body) }
+            if request.method == .delete { return try await self.buckets.resetProperties(of: bucket) }
+            guard try query.listsKeys() else { return try await self.buckets.properties(of: bucket, query) }
+            return try await self.buckets.keys(
+                of: bucket, query, visible, withProperties: try query.flag("props", standard: true))
         case .buckets: return try await self.buckets.names(query)
-        case .properties(let bucket):
-            switch request.method {
-            case .get, .head: return try await self.buckets.properties(of: bucket)
-            case .put:
-                return try await self.buckets.setProperties(of: bucket, try Self.document(body))
-            case .delete: return try await self.buckets.resetProperties(of: bucket)
-            default: throw Self.notAllowed("GET, HEAD, PUT, DELETE")
-            }
         case .explain(let name): return try await self.admin.explain(name)
         case .me: return self.browser.me(requester)
         case .bucketPage: return await self.browser.names(requester)
@@ -143,15 +143,9 @@ struct HTTPRoutes: Sendable {
         case .keyDocument(let name): return try await self.browser.key(name, query)
         case .changes(let bucket): return try await self.feed.answer(bucket, query, request, for: requester, channel)
         case .panel(let panel): return try await self.browser.panels.answer(panel)
-        case .repairProgress(let id):
-            switch request.method {
-            case .get, .head: return try await self.admin.repairProgress(id)
-            case .delete: return try await self.admin.cancelRepair(id)
-            default: throw Self.notAllowed("GET, HEAD, DELETE")
-            }
-        case .fixed(.repair):
-            guard request.method == .post else { throw Self.notAllowed("POST") }
-            return try await self.admin.startRepair(query, try Self.document(body))
+        case .repairProgress(let id) where request.method == .delete: return try await self.admin.cancelRepair(id)
+        case .repairProgress(let id): return try await self.admin.repairProgress(id)
+        case .fixed(.repair): return try await self.admin.startRepair(query, body)
         case .fixed(let fixed):
             if fixed == .page, MediaChoice.prefers("application/json", to: "text/html", request.headers[.accept]) {
                 return RiakResources.answer
@@ -163,7 +157,6 @@ struct HTTPRoutes: Sendable {
     private func object(
         _ name: ObjectName, _ query: Query, _ request: Request, _ body: ByteBuffer
     ) async throws -> Answer {
-        try Self.checkMethod(of: request, [.get, .head, .put, .post, .delete])
         let wanted = try await self.objects.request(for: name, query, request.head)
         if Self.isRead(request) { return try await self.objects.read(wanted) }
         if request.method == .delete { return try await self.objects.delete(wanted) }
@@ -173,21 +166,10 @@ struct HTTPRoutes: Sendable {
     private func typed(
         _ name: ObjectName, _ type: DataType, _ query: Query, _ request: Request, _ body: ByteBuffer
     ) async throws -> Answer {
-        try Self.checkMethod(of: request, [.get, .head, .post, .delete])
         let wanted = try await self.objects.request(for: name, query, request.head)
-        guard request.method != .post || query.bytes("ttl") == nil else {
-            throw Refusal.badRequest(
-                "an update of a counter, set or map cannot set a TTL; nothing was changed",
-                try: "omit ttl, and set the bucket property ttl_s instead")
-        }
-        guard request.method != .post || !wanted.conditions.bindWrites else {
-            throw Refusal.badRequest(
-                "an update of a counter, set or map cannot be conditional; nothing was changed",
-                try: "omit If-Match, If-None-Match, If-Unmodified-Since and X-Riak-If-Not-Modified")
-        }
         switch (request.method, type) {
         case (.post, .counters): return try await self.objects.add(body, to: wanted)
-        case (.post, _): return try await self.objects.change(type, body, wanted)
+        case (.post, _): return try await self.objects.change(type, body, wanted, self.memory)
         case (.delete, _): return try await self.objects.delete(wanted, type: type)
         case (_, .counters): return try await self.objects.count(wanted)
         default: return try await self.objects.show(type, wanted)
@@ -197,7 +179,6 @@ struct HTTPRoutes: Sendable {
     private func newTyped(
         in bucket: BucketName, _ type: DataType, _ query: Query, _ request: Request, _ body: ByteBuffer
     ) async throws -> Answer {
-        guard request.method == .post else { throw Self.notAllowed("POST") }
         let name = try Self.newName(in: bucket)
         var answer = try await self.typed(name, type, query, request, body)
         answer.status = .created
@@ -227,28 +208,7 @@ struct HTTPRoutes: Sendable {
             location: "/\(place.before)/\(PercentText.encode(bucket.bytes))\(place.behind)/\(String(buffer: name.key))")
     }
 
-    /// Checks that the body of a JSON request is at most 64 KiB.
-    private static func document(_ body: ByteBuffer) throws(Refusal) -> ByteBuffer {
-        let bytesMax = 64 << 10
-        guard body.readableBytes <= bytesMax else { throw Refusal(.tooLarge(limit: UInt64(bytesMax))) }
-        return body
-    }
-
     private static func isRead(_ request: Request) -> Bool { request.method == .get || request.method == .head }
-
-    private static func checkMethod(of request: Request, _ allowed: [HTTPRequest.Method]) throws(Refusal) {
-        guard allowed.contains(request.method) else {
-            throw Self.notAllowed(allowed.map(\.rawValue).joined(separator: ", "))
-        }
-    }
-
-    private static func notAllowed(_ methods: String) -> Refusal {
-        var refusal = Refusal(
-            .methodNotAllowed, "methodNotAllowed", "the method is not allowed for this path",
-            try: "allowed methods: \(methods)")
-        refusal.answer.fields[.allow] = methods
-        return refusal
-    }
 
     /// Refuses a request that does not name exactly one host (RFC 9112 §3.2). Over loopback, also refuses host
     /// names that are not allowed.

@@ -13,7 +13,7 @@ struct Query {
     /// Creates an empty query.
     init() {}
 
-    /// Parses `a=1&b=2`. If a name is repeated, its last value is used.
+    /// Parses `a=1&b=2`. `RequestCheck` refuses names that are unknown or repeated.
     /// - Throws: 400 for invalid escapes or too many parameters.
     init(_ text: Substring) throws(Refusal) {
         for item in text.split(separator: "&") {
@@ -28,6 +28,9 @@ struct Query {
             self.items.append((String(decoding: name, as: UTF8.self), ByteBuffer(bytes: decoded)))
         }
     }
+
+    /// The names of all parameters, including repetitions.
+    var names: [String] { self.items.map(\.name) }
 
     /// The raw bytes of a parameter, which need not be UTF-8. Nil if it is absent.
     func bytes(_ name: String) -> ByteBuffer? { self.items.last { $0.name == name }?.value }
@@ -72,6 +75,16 @@ struct Query {
         case let text?: throw .badRequest("invalid \(name)=\(text.prefix(40)): expected true or false")
         }
     }
+
+    /// Parses the parameter `timeout`. Returns nil if it is absent.
+    func timeout(_ limits: HTTPLimits) throws(Refusal) -> TimeSpan? {
+        try self.integer("timeout", in: 1...Int(limits.requestTimeoutMax.wholeMilliseconds)).map {
+            TimeSpan.milliseconds(Int64($0))
+        }
+    }
+
+    /// Whether a request to `/riak/B` asks for the keys.
+    func listsKeys() throws(Refusal) -> Bool { try self.text("keys").map { $0 != "false" } ?? false }
 
     /// Parses a parameter as an integer in `range`. Returns nil if it is absent.
     func integer(_ name: String, in range: ClosedRange<Int>) throws(Refusal) -> Int? {

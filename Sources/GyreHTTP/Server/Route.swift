@@ -58,12 +58,18 @@ enum Route: Equatable {
         var isProbe: Bool { self == .ping || self == .healthz || self == .readyz }
     }
 
-    /// Whether the route allows only `GET` and `HEAD`.
-    var isOnlyRead: Bool {
+    /// The methods that the route allows.
+    var methods: [HTTPRequest.Method] {
         switch self {
-        case .typeProperties, .buckets, .explain, .me, .bucketPage, .keyPage, .keyDocument, .panel, .changes: true
-        case .fixed(let fixed): fixed != .repair
-        case .object, .typed, .newTyped, .keys, .properties, .oldBucket, .repairProgress: false
+        case .object: [.get, .head, .put, .post, .delete]
+        case .typed: [.get, .head, .post, .delete]
+        case .newTyped, .fixed(.repair): [.post]
+        case .keys: [.get, .head, .post]
+        case .properties: [.get, .head, .put, .delete]
+        case .oldBucket: [.get, .head, .put, .post]
+        case .repairProgress: [.get, .head, .delete]
+        case .typeProperties, .buckets, .explain, .me, .bucketPage, .keyPage, .keyDocument, .panel, .changes, .fixed:
+            [.get, .head]
         }
     }
 
@@ -87,6 +93,7 @@ enum Route: Equatable {
                         + "properties are set on buckets, not on bucket types")
             }
             words.removeFirst(2)
+            guard words.first == "buckets" || words.first == "props" else { throw .noRoute }
         }
         // Ignore a trailing slash, unless it follows a non-empty key, in which case it is part of the key.
         let keyIndex = words.first == "riak" ? 2 : 3

@@ -92,7 +92,7 @@ struct BucketCommand: AsyncParsableCommand {
                 are the same as for r and w.
 
                 conflicts: 'siblings' returns all concurrent values, and 'lww' (last write wins) \
-                returns one merged value.
+                returns one merged value. Changing it requires --force if the bucket has keys.
 
                 ttl: TTL for values that are written without one, such as 30s or 7d, or none.
 
@@ -112,21 +112,25 @@ struct BucketCommand: AsyncParsableCommand {
         @Argument(help: "Name of the bucket.") var bucket: String
         @Argument(help: ArgumentHelp("Properties to set, such as r=1 ttl=7d.", valueName: "property=value"))
         var assignments: [String]
-        @Flag(help: "Move the home region immediately, without waiting for the old one's last writes.") var force =
-            false
+        @Flag(
+            help: """
+                Change the conflict mode of a bucket that has keys, which can hide siblings or bring overwritten \
+                values back. With home, move it without waiting for the old region's last writes.
+                """)
+        var force = false
         @OptionGroup var cluster: ClusterOptions
 
-        private static let strictAssignments = ["conflicts=lww", "sloppy=off", "r=quorum", "w=quorum"]
-
-        /// The assignments to properties other than `home`, with `strict=on` expanded.
-        private var others: [String] {
-            self.assignments.filter { !$0.hasPrefix("home=") }
-                .flatMap { $0 == "strict=on" ? Self.strictAssignments : [$0] }
-        }
+        /// The assignments other than `home` and `strict=on`.
+        private var others: [String] { self.assignments.filter { !$0.hasPrefix("home=") && $0 != "strict=on" } }
 
         func validate() throws {
             for assignment in self.others { _ = try BucketProperty(assignment: assignment) }
-            guard self.others.isEmpty || !self.assignments.contains(where: { $0.hasPrefix("home=") }) else {
+            let names = self.assignments.map { String($0.prefix { $0 != "=" }) }
+                .map { ["reads": "r", "writes": "w"][$0] ?? $0 }
+            if let name = names.first(where: { name in names.count { $0 == name } > 1 }) {
+                throw ValidationError("the property \(name) is given more than once")
+            }
+            guard names.count == 1 || !names.contains("home") else {
                 throw ValidationError("home cannot be combined with other properties; set it in a separate command")
             }
         }
@@ -136,7 +140,9 @@ struct BucketCommand: AsyncParsableCommand {
             let home = self.assignments.last { $0.hasPrefix("home=") }.map { String($0.dropFirst(5)) }
             try await self.cluster.withClient { client in
                 guard let home else {
-                    return try await client.setBucket(self.bucket, properties).write(json: self.cluster.json)
+                    return try await client.setBucket(
+                        self.bucket, properties, makesStrict: self.assignments.contains("strict=on"), force: self.force
+                    ).write(json: self.cluster.json)
                 }
                 try await client.setHome(
                     of: self.bucket, to: ["none", "default"].contains(home) ? nil : home, force: self.force,

@@ -91,6 +91,25 @@ def test_every_served_path_is_described(description, allowed):
     assert [path for path in paths if not is_described(path) and allowed(path)] == []
 
 
+def test_every_route_supports_exactly_the_described_query_parameters(description, node):
+    shared = description["components"]["parameters"]
+    # These queries select the forms of a route, or name its key.
+    queries = {"/riak/{bucket}": ["keys=true"], "/v1/ring": ["", "key=k"]}
+    queries |= {path: ["bucket=b&key=k"] for path in ("/v1/explain", "/v1/key")} | {"/v1/keys": ["bucket=b"]}
+    for template, item in description["paths"].items():
+        if template in ("/ping", "/healthz"):
+            continue
+        path = re.sub(r"{\w+}", NAME, template.replace("{type}", "sets"))
+        for method in METHODS & set(item):
+            parameters = [shared[one["$ref"].split("/")[-1]] if "$ref" in one else one for one in item[method].get("parameters", [])]
+            supported = set()
+            for query in queries.get(template, [""]):
+                error = node.http(method.upper(), f"{path}?unknown=1&{query}").json()
+                assert "'unknown'" in error["message"], (method, path, error)
+                supported.update(error["try"].partition(": ")[2].replace(",", "").split())
+            assert supported == {one["name"] for one in parameters if one["in"] == "query"}, (method, template)
+
+
 @pytest.mark.parametrize(
     ("method", "path", "body", "status"),
     [
@@ -99,7 +118,7 @@ def test_every_served_path_is_described(description, allowed):
         ("POST", "/buckets/b/counters/k", "1 2", 400),
         ("POST", "/v1/repair?partition=0&dry_run=true", '{"partition":-1}', 400),
         ("POST", "/buckets/b/counters/k", '{"increment":5,"decrement":3}', 400),
-        ("POST", "/buckets/b/counters/k?timeout=20000", '{"increment":5,"decrement":null,"comment":"ignored"}', 204),
+        ("POST", "/buckets/b/counters/k?timeout=20000", '{"increment":5,"decrement":null}', 204),
         ("POST", "/types/maps/buckets/b/datatypes/m", '{"update":{"n_counter":{"increment":5,"decrement":3}}}', 400),
         ("POST", "/types/maps/buckets/b/datatypes/m", '{"update":{"n_counter":{"decrement":-9223372036854775808}}}', 400),
     ],

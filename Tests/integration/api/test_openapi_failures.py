@@ -61,7 +61,7 @@ def violations(operation, response):
     return [f"{error.json_path}: {error.message[:300]}" for error in validator.iter_errors(response.json())]
 
 
-def check(node, skipped=()):
+def check(node):
     """Sends a valid request for each operation, checks the responses, and returns their statuses."""
     repair = node.http("POST", "/v1/repair").json().get("id", "0000000000000001-1")
 
@@ -78,7 +78,6 @@ def check(node, skipped=()):
         requests = [
             (method, template, operation, query)
             for method, template, operation in operations(methods)
-            if (method, template) not in skipped
             for query in (QUERIES.get(template, [""]) if method == "get" else [""])
         ]
         with ThreadPoolExecutor(len(requests)) as pool:
@@ -126,9 +125,10 @@ def test_the_disk_has_stalled(cluster):
     faults = Faults(cluster)
     (node,) = cluster(1, env=faults.env, **OPTIONS)
     with faults.hung_disk(node):
-        # These requests have no timeout (docs/known-issues.md).
-        property_changes = [("put", "/buckets/{bucket}/props"), ("delete", "/buckets/{bucket}/props"), ("put", "/riak/{bucket}")]
-        assert 503 in check(node, skipped=property_changes)
+        error = node.http("PUT", "/buckets/b/props?timeout=200", '{"props":{"ttl_s":60}}', timeout=20).json()
+        assert (error["error"], error["may_have_happened"]) == ("timeout", True)
+        assert 503 in check(node)
+    until(lambda: node.http("GET", "/buckets/b/props").json()["props"]["ttl_s"] == 60, "the change has taken effect")
 
 
 def test_a_linked_region_is_down(cluster):

@@ -3,6 +3,8 @@
 import collections.abc
 import importlib
 
+import pytest
+
 
 def connect(node):
     # The client was written for Python 3.5. These changes restore what `collections` had then, in the process of one test.
@@ -17,6 +19,21 @@ def test_riak_objects(nodes):
     client = connect(nodes[0])
     client.bucket("plain").new("k", {"a": 1}).store()
     assert client.bucket("plain").get("k").data == {"a": 1}
+
+
+def test_riak_options_are_accepted_but_indexes_and_links_are_not(nodes):
+    client = connect(nodes[0])
+    bucket = client.bucket("options")
+    bucket.set_property("r", "quorum")
+    bucket.new("k", 1).store(w=2, dw=1, pw=1, timeout=20_000)
+    assert bucket.get("k", r=2, pr=1, timeout=20_000, basic_quorum=True, notfound_ok=False).data == 1
+    assert client.get_keys(bucket, timeout=20_000) == ["k"]
+    assert bucket in client.get_buckets(timeout=20_000)
+    for refused in (bucket.new("k", 2).add_index("age_int", 36), bucket.new("k", 2).add_link(("options", "k", "self"))):
+        with pytest.raises(Exception, match="received 400"):
+            refused.store()
+    bucket.get("k").delete(r=2, w=2, dw=1, pr=1, pw=1, timeout=20_000)
+    assert not bucket.get("k").exists
 
 
 def test_riak_counters(nodes):

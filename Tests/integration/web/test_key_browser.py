@@ -52,11 +52,8 @@ def fill(node):
     # Two sets that have not seen each other, as after a partition.
     for member in ("left", "right"):
         assert node.http("POST", f"/types/sets/buckets/sets/datatypes/{member}", body=b'{"add":"%b"}' % member.encode()).status == 204
-        stored = node.http("GET", f"/buckets/sets/keys/{member}")
-        assert (
-            node.http("PUT", "/buckets/carts/keys/tags", body=stored.body, headers={"Content-Type": stored.headers["Content-Type"]}).status
-            == 204
-        )
+        stored = node.gyre("get", "--bucket=sets", member, "--raw").stdout
+        node.gyre("put", "--bucket=carts", "tags", "-", "--blind", "--content-type=application/x-gyre-set", input=stored)
 
 
 @pytest.fixture(scope="module")
