@@ -109,7 +109,9 @@ package final class RedisService {
     package var clusterSupport: ClusterSupport { self.sentinel.settings?.clusterSupport ?? .off }
 
     /// Whether the node has just given up its slots, and must stay reachable to redirect Redis Cluster clients.
-    package var isHandingOverSlots: Bool { self.clusterMode.redirection?.isHandingOver ?? false }
+    package var isHandingOverSlots: Bool { self.clusterMode.redirection.isHandingOver }
+    /// The nodes to which Redis Cluster clients are sent.
+    package var slotHolders: [NodeID] { self.clusterMode.holders.map(\.node) }
 
     /// Whether this node and all its peers are known to sync each write before they acknowledge it.
     package var allNodesSync: Bool { self.sentinel.unsyncedCount == 0 }

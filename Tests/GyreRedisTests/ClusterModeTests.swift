@@ -9,14 +9,14 @@ struct ClusterModeTests {
     private static let keyCount = 12
     private let cluster: RedisCluster
 
-    /// Node 0 takes its slots first, and so is the listing node.
+    /// Node 0 takes its slots first.
     init() throws {
         self.cluster = try RedisCluster(nodes: 4)
-        for node in 0..<4 { self.cluster.beginSentinel(node, clusterSupport: node == 0 ? .on : .off) }
+        for node in 0..<4 { self.cluster.beginSentinel(node, clusterSupport: node == 0 ? .redirect : .off) }
         try self.cluster.wait(.seconds(1))
-        for node in 1..<4 { self.cluster.beginSentinel(node, clusterSupport: .on) }
+        for node in 1..<4 { self.cluster.beginSentinel(node, clusterSupport: .redirect) }
         try self.cluster.wait(.seconds(4))
-        try self.cluster.ask(self.cluster.connect(1), (0..<Self.keyCount).map { "SET k\($0) v" })
+        try self.cluster.ask(self.cluster.connect(1), ["GYRE.STANDALONE"] + (0..<Self.keyCount).map { "SET k\($0) v" })
     }
 
     private func ask(_ node: Int, _ commands: String...) throws -> String {
@@ -38,9 +38,8 @@ struct ClusterModeTests {
 
     /// Checks that a client that knows these nodes finds every key once.
     private func expectEachKeyOnce(at nodes: [Int], at place: SourceLocation = #_sourceLocation) throws {
-        let sizes = try nodes.map { try self.ask($0, "DBSIZE") }
-        let expected = [":\(Self.keyCount)"] + Array(repeating: ":0", count: nodes.count - 1)
-        #expect(sizes.sorted() == expected.sorted(), sourceLocation: place)
+        let sizes = try nodes.compactMap { Int(try self.ask($0, "DBSIZE").dropFirst()) }
+        #expect(sizes.reduce(0, +) == Self.keyCount, sourceLocation: place)
         for command in ["KEYS *", "SCAN 0 COUNT 1000"] {
             let keys = try nodes.flatMap { Self.keys(in: try self.ask($0, command)) }
             #expect(keys.count == Self.keyCount && Set(keys).count == Self.keyCount, sourceLocation: place)
@@ -53,7 +52,7 @@ struct ClusterModeTests {
 
     private func restart(_ node: Int) throws {
         try self.cluster.start(node)
-        self.cluster.beginSentinel(node, clusterSupport: .on)
+        self.cluster.beginSentinel(node, clusterSupport: .redirect)
     }
 
     @Test func allNodesGiveTheSameMapAndEachKeyIsListedOnce() throws {
@@ -82,7 +81,6 @@ struct ClusterModeTests {
         let after = try self.owners(at: 1)
         #expect(zip(before, after).allSatisfy { $0 == 0 ? $1 != 0 : $0 == $1 })
         #expect(try self.owners(at: 2) == after && self.owners(at: 3) == after)
-        if how != "kill" { #expect(try self.ask(0, "SCAN 0").hasPrefix("-CLUSTERDOWN")) }
         try self.expectEachKeyOnce(at: [1, 2, 3])
     }
 
@@ -96,120 +94,27 @@ struct ClusterModeTests {
         #expect(try self.ask(3, "SENTINEL CKQUORUM shop").hasPrefix("-NOQUORUM 1 usable Sentinels."))
         self.cluster.isolate([])
         try self.cluster.wait(.seconds(15))
-        #expect(try self.ask(3, "GET k0") == "$1 v")
+        #expect(try self.ask(3, "GYRE.STANDALONE", "GET k0") == "+OK $1 v")
     }
 
-    @Test(arguments: ["kill", "pause"]) func aClientThatMissedTheReturnOfANodeStillFindsAllKeys(how: String) throws {
-        let before = try self.owners(at: 1)
-        if how == "kill" { try self.cluster.kill(0) } else { self.cluster.pause(0, for: .seconds(4)) }
-        try self.cluster.wait(.milliseconds(3_600))
-        #expect(try !self.owners(at: 1).contains(0))
-        if how == "kill" { try self.restart(0) }
-        try self.cluster.wait(.seconds(10))
-        // Only the block of the listing node may differ.
-        #expect(try self.owners(at: 1).dropFirst(32) == before.dropFirst(32))
-        try self.expectEachKeyOnce(at: [1, 2, 3])
-        try self.expectEachKeyOnce(at: [0, 1, 2, 3])
-    }
-
-    @Test func aListingNodeThatWasReplacedRefusesItsOldConnections() throws {
-        self.cluster.isolate([0, 1])
-        try self.cluster.wait(.seconds(4))
-        let listingNode = try self.owners(at: 2)[0]
-        let old = self.cluster.connect(listingNode)
-        self.cluster.isolate([])
-        try self.cluster.wait(.seconds(20))
-        #expect(try self.owners(at: 2)[0] == 0)
-        for _ in 0..<2 {
-            #expect(try self.cluster.ask(old, ["KEYS *"]).hasPrefix("-CLUSTERDOWN another node lists"))
-        }
-        // A client that reloads its map continues on the same connection.
-        #expect(try self.owners(at: listingNode)[0] == 0)
-        #expect(try self.cluster.ask(old, ["DBSIZE"]) == ":0")
-        try self.expectEachKeyOnce(at: [0, 1, 2, 3])
-    }
-
-    @Test(arguments: [1, 2, 3]) func aNodeThatMissesTheListingNodeGivesNoMap(node: Int) throws {
-        self.cluster.dropMessages(from: 0, to: node, true)
-        self.cluster.dropMessages(from: node, to: 0, true)
-        try self.cluster.wait(.seconds(4))
-        #expect(try self.ask(node, "CLUSTER SLOTS").hasPrefix("-CLUSTERDOWN this node cannot reach the node that"))
-        #expect(try self.ask(node, "CLUSTER INFO").contains("cluster_state:fail"))
-        #expect(try self.ask(node, "DBSIZE") != ":\(Self.keyCount)")
-        #expect(try self.owners(at: node % 3 + 1)[0] == 0)
-    }
-
-    /// A hash tag whose slot belongs to the node.
-    private func tag(of node: Int) throws -> String {
-        let owners = try self.owners(at: node)
-        for tag in (0..<100).map({ "t\($0)" }) {
-            let reply = try self.ask(node, "CLUSTER KEYSLOT \(tag)")
-            if let slot = Int(reply.dropFirst()), owners[slot] == node { return tag }
-        }
-        return ""
-    }
-
-    @Test func aPatternWithAHashTagIsAnsweredByTheNodeOfItsSlot() throws {
-        let tag = try self.tag(of: 2)
-        #expect(try self.ask(1, "SET k{\(tag)}a v") == "+OK")
-        let answering = [
-            "k{\(tag)}*": 2, "*{\(tag)}*": 2, "k\\{\(tag)\\}?": 2, "k{\(tag)*": 0, "k{t*}a": 0,
-        ]
-        for (pattern, expected) in answering {
-            for command in ["KEYS \(pattern)", "SCAN 0 MATCH \(pattern) COUNT 1000"] {
-                let found = try (0..<4).map { Self.keys(in: try self.ask($0, command)).count }
-                #expect(found == (0..<4).map { $0 == expected ? 1 : 0 }, "\(command)")
-            }
-        }
-    }
-
-    @Test func aNodeThatHasLostTheSlotOfAHashTagRefusesItsOldConnections() throws {
-        let tag = try self.tag(of: 3)
-        #expect(try self.ask(1, "SET k{\(tag)} v") == "+OK")
+    @Test func aNodeThatGainsSlotsChangesItsEpoch() throws {
         let epochs = try (0..<3).map { try self.ask($0, "CLUSTER INFO").split(separator: "my_epoch").last }
         try self.cluster.kill(3)
         try self.cluster.wait(.milliseconds(100))
         for node in 0..<3 {
             #expect(try self.ask(node, "CLUSTER INFO").split(separator: "my_epoch").last != epochs[node])
         }
-        let old = (0..<3).map { self.cluster.connect($0) }
-        let before = try old.map { try self.cluster.ask($0, ["KEYS k{\(tag)}*"]) }
-        try self.restart(3)
-        try self.cluster.wait(.seconds(6))
-        let after = try old.map { try self.cluster.ask($0, ["KEYS k{\(tag)}*"]) }
-        #expect(before.count { $0 != "*0" } == 1)
-        #expect(after.map { $0.hasPrefix("-CLUSTERDOWN") } == before.map { $0 != "*0" })
-        #expect(try self.ask(3, "KEYS k{\(tag)}*").hasPrefix("*1 "))
-    }
-
-    @Test func aScanThatHasBegunIsCompleteAfterAChangeOfTheMap() throws {
-        let first = try self.ask(0, "SCAN 0 COUNT 3")
-        let cursor = first.split(separator: " ")[2]
-        try #require(cursor != "0")
-        try self.cluster.kill(0)
-        try self.cluster.wait(.milliseconds(100))
-        for node in 1..<4 {
-            let rest = try self.ask(node, "SCAN \(cursor) COUNT 1000")
-            let keys = Self.keys(in: first) + Self.keys(in: rest)
-            #expect(keys.count == Self.keyCount && Set(keys).count == Self.keyCount, "\(first) \(rest)")
-        }
     }
 
     @Test func plainClientsCanSeeTheWholeDatabase() throws {
         try converse(
             """
-            DBSIZE | KEYS * | SCAN 0 | SCAN x -> :0 *0 *2 $1 0 *0 -ERR invalid cursor
-            GYRE.STANDALONE | DBSIZE -> +OK :12
-            RESET | DBSIZE -> +RESET :0
-            MSET a 1 b 2 | SELECT 1 | READONLY | READWRITE | ASKING -> +OK +OK +OK +OK +OK
+            GYRE.STANDALONE | DBSIZE | MSET a 1 b 2 -> +OK :12 +OK
+            RESET | MSET a 1 b 2 -> +RESET -CROSSSLOT Keys in request don't hash to the same slot
+            SELECT 1 | READONLY | READWRITE | ASKING -> +OK +OK +OK +OK
             CLUSTER KEYSLOT 123456789 | CLUSTER KEYSLOT a{123456789}b -> :12739 :12739
             """, in: self.cluster, on: self.cluster.connect(2))
         #expect(try self.ask(2, "HELLO").contains("$4 mode $7 cluster"))
-        for host in 1...20 {
-            let connection = self.cluster.connect(2)
-            connection.localHost = "10.0.1.\(host)"
-            #expect(try self.cluster.ask(connection, ["SENTINEL GET-PRIMARY-ADDR-BY-NAME shop"]) == "*2 $1 h $4 7000")
-        }
     }
 
     @Test func flushesOnAllNodesLeaveNoKeyAndSpareLaterWrites() throws {
@@ -217,18 +122,19 @@ struct ClusterModeTests {
         for connection in connections { connection.send(["FLUSHALL"]) }
         try self.cluster.wait(.seconds(30)) { connections.allSatisfy(\.isAnswered) }
         #expect(connections.map { $0.take() } == ["+OK", "+OK", "+OK", "+OK"])
-        #expect(try self.ask(1, "SET k0 new") == "+OK")
+        #expect(try self.ask(1, "GYRE.STANDALONE", "SET k0 new") == "+OK +OK")
         try self.cluster.wait(.seconds(2))
-        #expect(try self.ask(0, "KEYS *") == "*1 $2 k0")
+        #expect(try self.ask(0, "GYRE.STANDALONE", "KEYS *") == "+OK *1 $2 k0")
     }
 
     @Test func largeFlushesOnAllNodesTakeTurns() throws {
         let writer = self.cluster.connect(0)
+        try self.cluster.ask(writer, ["GYRE.STANDALONE"])
         for batch in 0..<200 {
             let replies = try self.cluster.ask(writer, (0..<10).map { "SET many\(batch)-\($0) v" })
             try #require(!replies.contains("-"), "\(replies)")
         }
-        let size = try self.ask(0, "DBSIZE")
+        let size = try self.cluster.ask(writer, ["DBSIZE"])
         #expect(size == ":\(2_000 + Self.keyCount)")
         _ = self.cluster.takePublished()
         let connections = (0..<4).map { self.cluster.connect($0) }
@@ -237,12 +143,12 @@ struct ClusterModeTests {
         _ = self.cluster.takeRequests()
         #expect(connections.count(where: \.isAnswered) == 1)
         try self.cluster.wait(.seconds(30)) { connections.allSatisfy(\.isAnswered) }
-        // The other nodes had pages left when the listing node finished.
+        // The other nodes had pages left when the oldest node finished.
         #expect(self.cluster.takeRequests().count >= 3)
         #expect(connections.map { $0.take() } == ["+OK", "+OK", "+OK", "+OK"])
-        #expect(try self.ask(0, "DBSIZE") == ":0")
+        #expect(try self.cluster.ask(writer, ["DBSIZE"]) == ":0")
         let offers = self.cluster.takePublished().filter { $0.channel == ByteBuffer(string: "\0offers") }
-        #expect(offers.contains { $0.message.readableBytesView.starts(with: [2, 49]) })
+        #expect(offers.contains { $0.message.readableBytesView.starts(with: [2, 113]) })
     }
 
     @Test func subscribersAreCountedOnceAndHearEveryNode() throws {
@@ -284,27 +190,20 @@ struct ClusterModeTests {
     @Test func offersKeepTheirBytes() throws {
         let cluster = try RedisCluster(nodes: 2)
         let channel = ByteBuffer(string: "\0offers")
-        cluster.beginSentinel(0, clusterSupport: .on)
-        try cluster.wait(.seconds(4))
-        let sent = try #require(cluster.takePublished().last { $0.channel == channel }?.message)
-        #expect(sent.readableBytes == 22 && sent.readableBytesView.starts(with: [2, 17, 1, 0x68, 0x1B, 0x58]))
-        #expect(sent.getInteger(at: sent.readerIndex + 14, as: UInt64.self) == cluster.id(of: 0).rawValue)
-        let bytes: [UInt8] = [2, 17, 1, 0x68, 0x1B, 0x59, 0, 0, 0, 0, 0, 0, 1, 2, 0, 0, 0, 0, 0, 0, 0, 0]
-        for count in 6...bytes.count {
-            cluster.receive(ByteBuffer(bytes: bytes.prefix(count)), on: channel, at: 0)
-            let nodes = try cluster.ask(cluster.connect(), ["CLUSTER NODES"])
-            #expect(nodes.contains("h:7001@0 master - 0 0 258 connected 0-") == (count == bytes.count))
-        }
-    }
-
-    @Test func theOfferOfARedirectingNodeEndsWithItsDigest() throws {
-        let cluster = try RedisCluster(nodes: 2)
-        let channel = ByteBuffer(string: "\0offers")
         cluster.beginSentinel(0, clusterSupport: .redirect)
         try cluster.wait(.seconds(4))
         let sent = try #require(cluster.takePublished().last { $0.channel == channel }?.message)
         #expect(sent.readableBytes == 30 && sent.readableBytesView.starts(with: [2, 81, 1, 0x68, 0x1B, 0x58]))
         let digest = (0..<512).reduce(0) { digest, _ in StableHash.xxh3(cluster.id(of: 0).rawValue, seed: digest) }
         #expect(sent.getInteger(at: sent.readerIndex + 22, as: UInt64.self) == digest)
+        // The first offer is from a node of the previous release that does not redirect. It gets no slots.
+        let rest: [UInt8] = [1, 0x68, 0x1B, 0x59, 0, 0, 0, 0, 0, 0, 1, 2] + [UInt8](repeating: 0, count: 8)
+        let whole: [UInt8] = [2, 81] + rest + [UInt8](repeating: 0, count: 8)
+        let offers: [[UInt8]] = [[2, 17] + rest] + (6...whole.count).map { Array(whole.prefix($0)) }
+        for bytes in offers {
+            cluster.receive(ByteBuffer(bytes: bytes), on: channel, at: 0)
+            let nodes = try cluster.ask(cluster.connect(), ["CLUSTER NODES"])
+            #expect(nodes.contains("h:7001@0 master - 0 0 258 connected ") == (bytes == whole))
+        }
     }
 }

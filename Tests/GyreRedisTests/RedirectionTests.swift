@@ -99,15 +99,15 @@ struct RedirectionTests {
         try self.expectEachKeyOnce(at: [1, 2, 3, 4])
     }
 
-    @Test func aNodeThatServesEveryKeyKeepsTheOthersFromRedirecting() throws {
-        try self.cluster.kill(0)
-        try self.cluster.start(0)
-        self.cluster.beginSentinel(0, clusterSupport: .on)
-        try self.cluster.wait(.seconds(10))
+    @Test func commandsWithoutAKeyAnswerForTheSlotsOfTheNode() throws {
         for node in 0..<5 {
-            #expect(try self.server(of: "k0", from: node) == node)
-            #expect(try self.ask(node, "CLUSTER SLOTS") == self.ask(0, "CLUSTER SLOTS"))
+            let own = Self.keys(in: try self.ask(node, "KEYS *"))
+            #expect(try self.ask(node, "DBSIZE") == ":\(own.count)")
+            for _ in 0..<5 { #expect(own.contains(try Self.keys(in: self.ask(node, "RANDOMKEY")).joined())) }
+            let slot = try self.ask(node, "CLUSTER KEYSLOT \(own[0])").dropFirst()
+            let questions = ["CLUSTER COUNTKEYSINSLOT \(slot)", "CLUSTER GETKEYSINSLOT \(slot) 9"]
+            #expect(try self.cluster.ask(self.cluster.connect(node), questions) == ":1 *1 $\(own[0].count) \(own[0])")
+            #expect(try self.cluster.ask(self.cluster.connect((node + 1) % 5), questions) == ":0 *0")
         }
-        try self.expectEachKeyOnce(at: [0, 1, 2, 3, 4])
     }
 }

@@ -93,7 +93,7 @@ package final class Client {
         self.pipeline.isEmpty && self.state.queue == nil && self.state.watch == nil && !self.state.isSilent
             && !self.isSubscribed && self.service.monitors.isEmpty && self.tracker == nil
             && self.service.slowLog.thresholdMicroseconds != 0
-            && (!self.state.cluster.isOn || self.service.clusterMode.redirection == nil)
+            && !self.state.cluster.isOn
     }
 
     // MARK: - Commands

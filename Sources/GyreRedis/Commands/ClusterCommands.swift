@@ -4,7 +4,14 @@ import NIOCore
 
 /// The commands with which Redis Cluster clients discover the nodes (docs/using/failover.md#redis-cluster-clients).
 enum ClusterCommands {
-    static let cluster = Command.client("cluster", arity: -2, .container, run: Self.run)
+    static let cluster = Command(
+        "cluster", arity: -2, .container,
+        refine: { arguments, flags in
+            let subcommand = arguments.keyword(1)
+            if subcommand == "COUNTKEYSINSLOT" || subcommand == "GETKEYSINSLOT" {
+                flags.formUnion([.walks, .noMulti, .noScript])
+            }
+        }, handler: .client(Self.run))
 
     static let connectionCommands: [Command] = [
         Self.accepted("readonly", [.anytime, .fast]), Self.accepted("readwrite", [.anytime, .fast]),
@@ -44,6 +51,9 @@ enum ClusterCommands {
         case ("INFO", 2): return .text(Self.info(service))
         case ("MYID", 2), ("MYSHARDID", 2): return .text(Self.id(of: service.host.nodeID))
         case ("KEYSLOT", 3): return .count(ClusterShard.slot(of: arguments[2]))
+        case ("COUNTKEYSINSLOT", 3), ("GETKEYSINSLOT", 4):
+            try Self.listSlot(arguments, client)
+            return nil
         case ("REPLICAS", 3), ("SLAVES", 3):
             let nodes = service.clusterMode.holders.map(\.node) + [service.host.nodeID]
             guard nodes.contains(where: { ByteBuffer(string: Self.id(of: $0)) == arguments[2] }) else {
@@ -52,6 +62,16 @@ enum ClusterCommands {
             return .array([])
         default: throw ReplyError.subcommand(arguments)
         }
+    }
+
+    private static func listSlot(_ arguments: Arguments, _ client: Client) throws {
+        let slot = try arguments.integer(2)
+        let limit: Int? = arguments.count == 4 ? Int(try arguments.integer(3)) : nil
+        guard slot >= 0, slot < ClusterShard.slotCount, limit ?? 0 >= 0 else {
+            throw ReplyError(limit == nil ? "ERR Invalid slot" : "ERR Invalid slot or number of keys")
+        }
+        let job = try Listings.keys(inSlot: Int(slot), limit: limit, for: client)
+        client.enter(KeyAccess(.read, []), .other, bytes: arguments.keptBytes, values: 128, job)
     }
 
     /// Returns the node's ID, padded to the 40 hexadecimal digits that clients expect.
@@ -108,4 +128,9 @@ enum ClusterCommands {
         ]
         return lines.map { $0 + "\r\n" }.joined()
     }
+}
+
+extension Client {
+    /// Whether the client is treated as a Redis Cluster client.
+    package var usesSlots: Bool { self.state.cluster.isOn }
 }

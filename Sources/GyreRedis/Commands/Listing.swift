@@ -13,10 +13,10 @@ struct Listing {
     var request: ListRequest
     /// The `TYPE` of a `SCAN`.
     private(set) var type: Keyword?
-    /// The `MATCH` of a `SCAN`, as it was sent.
-    private(set) var match: ByteBuffer?
     /// If set, only the keys of these blocks of the `SlotMap` are listed.
     var blocks: Set<Int>?
+    /// If set, only the keys of this hash slot are listed.
+    var slot: Int?
     private let pattern: GlobPattern?
 
     /// Lists all matching keys, in large pages.
@@ -30,13 +30,10 @@ struct Listing {
             throw ReplyError("ERR invalid cursor")
         }
         var (pattern, count, type) = (GlobPattern?.none, Int64(10), Keyword?.none)
-        var match: ByteBuffer?
         for index in stride(from: 2, to: arguments.count, by: 2) {
             guard index + 1 < arguments.count else { throw ReplyError.syntax }
             switch arguments.keyword(index) {
-            case "MATCH":
-                match = arguments[index + 1]
-                pattern = try GlobPattern(arguments[index + 1])
+            case "MATCH": pattern = try GlobPattern(arguments[index + 1])
             case "COUNT": count = try arguments.integer(index + 1)
             case "TYPE": type = arguments.keyword(index + 1)
             default: throw ReplyError.syntax
@@ -46,7 +43,6 @@ struct Listing {
         self.init(bucket, pattern: pattern)
         (self.request.from, self.request.limit) = (from, UInt32(min(count, Int64(ListRequest.limitMax))))
         self.type = type
-        self.match = match
     }
 
     /// Restricts a scan to `blocks`, and enlarges its pages so that they still yield about `COUNT` keys.
@@ -58,7 +54,9 @@ struct Listing {
 
     /// Returns the keys of a page that match the pattern and that the user may see.
     func shown(_ keys: [ByteBuffer], to rights: (any Rights)?) throws(ReplyError) -> [ByteBuffer] {
-        let keys = self.blocks.map { blocks in keys.filter { blocks.contains(SlotMap.block(of: $0)) } } ?? keys
+        var keys = keys
+        if let blocks = self.blocks { keys.removeAll { !blocks.contains(SlotMap.block(of: $0)) } }
+        if let slot = self.slot { keys.removeAll { ClusterShard.slot(of: $0) != slot } }
         guard let found = self.pattern.map({ $0.filter(keys) }) ?? keys else {
             throw ReplyError(limit: "ERR the pattern takes too long to match; use a shorter pattern")
         }

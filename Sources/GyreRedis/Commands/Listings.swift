@@ -14,26 +14,24 @@ enum Listings {
             var listing = Listing(client.state.bucket)
             listing.request.from = ListPosition(of: Token(rawValue: StableHash.xxh3(id.sequence, seed: id.client)))
             listing.request.limit = 1
-            return { [user = client.user] in Self.firstKey(of: listing, for: user, client.service, $0) }
+            listing.blocks = try client.service.clusterMode.redirection(forListingBy: client)?.listedBlocks
+            return { [listing, user = client.user] in Self.firstKey(of: listing, for: user, client.service, $0) }
         },
         .server("dbsize", arity: 1, [.readOnly, .fast, .walks]) { _, client in
-            guard try client.service.clusterMode.listsKeys(matching: nil, for: client) else {
-                return { $0(.integer(0)) }
+            guard let redirection = try client.service.clusterMode.redirection(forListingBy: client) else {
+                return Self.size(for: client)
             }
-            let size = Self.size(for: client)
-            guard let redirection = client.service.clusterMode.redirection(for: client) else { return size }
-            return { done in
-                size { reply in
-                    guard case .integer(let total) = reply else { return done(reply) }
-                    done(.count(redirection.share(of: Int(total))))
-                }
-            }
+            return Self.size(of: redirection, for: client)
         },
         .server("flushdb", arity: -1, [.write, .walks, .deletes]) { try Self.flush([$1.state.bucket], $0, $1) },
         .server("flushall", arity: -1, [.write, .walks, .deletes, .allDatabases]) {
             try Self.flush(Database.buckets, $0, $1)
         },
     ]
+
+    /// In cluster mode, `DBSIZE` counts the keys of the node's slots exactly if the database has at most this many keys.
+    /// Keys are not stored by slot, so that requires a listing.
+    private static let exactSizeMax = 10_000
 
     private static func flush(_ buckets: [ByteBuffer], _ arguments: Arguments, _ client: Client) throws -> Command.Job {
         guard arguments.count <= 2 else { throw ReplyError.syntax }
@@ -71,11 +69,7 @@ enum Listings {
         var listing = try Listing(scan: arguments, in: client.state.bucket)
         let service = client.service
         let user = client.user
-        // A scan that has begun covers the whole database, even if the slot map has changed since.
-        if listing.request.from == .start, try !service.clusterMode.listsKeys(matching: listing.match, for: client) {
-            return { $0(Listing.reply([], next: nil)) }
-        }
-        let redirection = service.clusterMode.redirection(for: client)
+        let redirection = try service.clusterMode.redirection(forListingBy: client)
         if let redirection { listing.restrict(to: redirection.resumeScan(at: listing.request.from.rawValue)) }
         return { [listing] done in
             Self.list(listing, for: user, service, done) { page in
@@ -95,14 +89,36 @@ enum Listings {
 
     @Sendable private static func keys(_ arguments: Arguments, _ client: Client) throws -> Command.Job {
         var listing = Listing(client.state.bucket, pattern: try GlobPattern(arguments[1]))
-        guard try client.service.clusterMode.listsKeys(matching: arguments[1], for: client) else {
-            return { $0(.array([])) }
+        listing.blocks = try client.service.clusterMode.redirection(forListingBy: client)?.listedBlocks
+        return Self.names(in: listing, for: client)
+    }
+
+    /// Implements `CLUSTER GETKEYSINSLOT` if there is a `limit`, and otherwise `CLUSTER COUNTKEYSINSLOT`.
+    static func keys(inSlot slot: Int, limit: Int?, for client: Client) throws -> Command.Job {
+        let redirection = try client.service.clusterMode.redirection(forListingBy: client)
+        guard redirection?.localBlocks.contains(slot / SlotMap.slotsPerBlock) ?? true, limit != 0 else {
+            return { $0(limit == nil ? .integer(0) : .array([])) }
         }
-        listing.blocks = client.service.clusterMode.redirection(for: client)?.listedBlocks
+        var listing = Listing(client.state.bucket)
+        listing.slot = slot
+        return limit.map { Self.names(in: listing, limit: $0, for: client) } ?? Self.count(listing, for: client)
+    }
+
+    private static func count(_ listing: Listing, for client: Client) -> Command.Job {
+        var count = 0
+        return Self.walk(listing, client, as: client.user) { names, isLast in
+            count += names.count
+            return isLast ? .count(count) : nil
+        }
+    }
+
+    /// Replies with the first `limit` names of a listing.
+    private static func names(in listing: Listing, limit: Int = .max, for client: Client) -> Command.Job {
         var pages: [ByteBuffer] = []
         var (count, bytes) = (0, 0)
         var reservation = Reservation(in: client.service.memory)
-        return Self.walk(listing, client, as: client.user) { found, isLast in
+        return Self.walk(listing, client, as: client.user) { names, isLast in
+            let found = names.prefix(limit - count)
             // Encode the keys now. Keeping each as a slice would cost several times its size, and keep its page alive.
             var page = ByteBuffer()
             for key in found { ReplyEncoder.bulk(key, into: &page) }
@@ -111,12 +127,26 @@ enum Listings {
             bytes += found.reduce(0) { $0 + $1.readableBytes + 16 }
             guard bytes <= RedisService.replyBytesMax else { return Listing.tooLarge }
             guard reservation.grow(by: page.capacity) else { return .overloaded }
-            guard isLast else { return nil }
+            guard isLast || count == limit else { return nil }
             var all = ByteBufferAllocator().buffer(capacity: pages.reduce(32) { $0 + $1.readableBytes })
             ReplyEncoder.array(count: count, into: &all)
             for page in pages.takeAll() { all.writeImmutableBuffer(page) }
             reservation.bytes = 0
             return .raw(all)
+        }
+    }
+
+    /// Counts the keys of this node's slots, or estimates their number in a large database.
+    private static func size(of redirection: Redirection, for client: Client) -> Command.Job {
+        let size = Self.size(for: client)
+        var listing = Listing(client.state.bucket)
+        listing.blocks = redirection.localBlocks
+        let count = Self.count(listing, for: client)
+        return { done in
+            size { reply in
+                guard case .integer(let total) = reply, total > 0 else { return done(reply) }
+                if total <= Self.exactSizeMax { count(done) } else { done(.count(redirection.share(of: Int(total)))) }
+            }
         }
     }
 

@@ -37,6 +37,8 @@ struct Subcommand {
         UNBLOCK <id> [TIMEOUT|ERROR]
         """,
         "cluster": """
+        COUNTKEYSINSLOT <slot>
+        GETKEYSINSLOT <slot> <count>
         INFO
         KEYSLOT <key>
         MYID

@@ -47,12 +47,10 @@ struct Offer: Equatable {
     /// Whether the node repeats its offer with every heartbeat. If not, its silence does not indicate a failure.
     var beats = true
     var clusterRole = ClusterRole.standalone
-    /// In cluster mode, the node that the sender believes to answer `SCAN`, `KEYS` and `DBSIZE` (see `ClusterMode`).
-    var listingNode: NodeID?
     /// Whether a node in cluster mode is running `FLUSHALL` or `FLUSHDB`.
     var isFlushing = false
-    /// The `SlotMap.digest` of the sender's map. Nil unless the sender runs with `--resp-cluster redirect`.
-    var mapDigest: UInt64?
+    /// In cluster mode, the `SlotMap.digest` of the sender's map.
+    var mapDigest: UInt64 = 0
 
     /// The flags on the wire.
     private struct Flags: OptionSet {
@@ -74,9 +72,8 @@ struct Offer: Equatable {
         if self.isAsked { flags.insert(.isAsked) }
         if !self.beats { flags.insert(.skipsBeats) }
         if wantsReply { flags.insert(.wantsReply) }
-        if self.clusterRole != .standalone { flags.insert(.isClusterNode) }
+        if self.clusterRole != .standalone { flags.formUnion([.isClusterNode, .redirects]) }
         if self.isFlushing { flags.insert(.isFlushing) }
-        if self.mapDigest != nil { flags.insert(.redirects) }
         var writer = ByteWriter()
         writer.writeInteger(self.standing.rawValue)
         writer.writeInteger(flags.rawValue)
@@ -84,9 +81,9 @@ struct Offer: Equatable {
         writer.writeInteger(self.address.port)
         if flags.contains(.isClusterNode) {
             writer.writeInteger(self.clusterRole.since)
-            writer.writeInteger(self.listingNode?.rawValue ?? 0)
+            writer.writeInteger(0 as UInt64)
+            writer.writeInteger(self.mapDigest)
         }
-        if let mapDigest = self.mapDigest { writer.writeInteger(mapDigest) }
         return writer.finish()
     }
 }
@@ -102,11 +99,11 @@ struct Offer: Equatable {
 /// - flag 8: The receiver answers with its own offer.
 /// - flag 16: The node runs in cluster mode.
 /// - flag 32: The node is running a flush. Sent only with flag 16.
-/// - flag 64: The node redirects clients, and the offer ends with the u64 digest of its slot map. Sent only with flag
-///   16.
+/// - flag 64: The node redirects clients. Sent with flag 16. A node of the previous release may send flag 16 alone, and
+///   then gets no slots, because it would not list their keys.
 ///
-/// With flag 16, two u64 follow the address: the cluster time in ms since which the node has held hash slots, and the
-/// ID of the listing node that it sees. Each is 0 if there is none.
+/// With flag 64, three u64 follow the address: the cluster time in ms since which the node has held hash slots or 0, an
+/// unused field, and the digest of the node's slot map.
 extension Offer {
     static func decode(_ message: ByteBuffer, from node: NodeID) -> (offer: Offer, wantsReply: Bool)? {
         var reader = ByteReader(message)
@@ -117,16 +114,12 @@ extension Offer {
         var offer = Offer(
             node: node, standing: standing, address: RedisAddress(host: host, port: port),
             syncs: flags.contains(.syncs), isAsked: flags.contains(.isAsked), beats: !flags.contains(.skipsBeats))
-        if flags.contains(.isClusterNode) {
-            guard let since = try? reader.readFixed(as: UInt64.self),
-                let listingNode = try? reader.readFixed(as: UInt64.self)
+        if flags.contains(.redirects) {
+            guard let since = try? reader.readFixed(as: UInt64.self), (try? reader.readFixed(as: UInt64.self)) != nil,
+                let mapDigest = try? reader.readFixed(as: UInt64.self)
             else { return nil }
             offer.isFlushing = flags.contains(.isFlushing)
-            offer.listingNode = listingNode == 0 ? nil : NodeID(rawValue: listingNode)
             offer.clusterRole = since == 0 ? .withoutSlots : .holdsSlots(since: since)
-        }
-        if flags.contains(.redirects) {
-            guard let mapDigest = try? reader.readFixed(as: UInt64.self) else { return nil }
             offer.mapDigest = mapDigest
         }
         return (offer, flags.contains(.wantsReply))
@@ -140,13 +133,12 @@ extension [Offer] {
         func isLoopback(_ host: String) -> Bool { host.hasPrefix("127.") || host == "::1" || host == "localhost" }
         // A node that listens on `::` sees IPv4 clients with this prefix.
         let host = clientHost.hasPrefix("::ffff:") ? String(clientHost.dropFirst(7)) : clientHost
-        let listingNode = self.slotHolders.first?.node
         func rank(_ offer: Offer) -> (Int, Int, UInt8, UInt64) {
             let isInReach = isLoopback(host) || !isLoopback(offer.address.host)
-            // Prefer a node that lists keys, because a Sentinel client sends `SCAN` to one node only.
-            let listsKeys = offer.clusterRole == .standalone || offer.node == listingNode
+            // Prefer a node that serves every key, because a Sentinel client does not follow redirections.
+            let servesAllKeys = offer.clusterRole == .standalone
             let hash = StableHash.xxh3(host, seed: offer.node.rawValue)
-            return (isInReach ? 1 : 0, listsKeys ? 1 : 0, offer.standing.rawValue, hash)
+            return (isInReach ? 1 : 0, servesAllKeys ? 1 : 0, offer.standing.rawValue, hash)
         }
         return self.max { rank($0) < rank($1) }
     }

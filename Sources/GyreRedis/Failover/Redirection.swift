@@ -16,11 +16,11 @@ final class Redirection {
     private static let persistence = TimeSpan.seconds(1)
 
     private unowned let service: RedisService
-    private var map = SlotMap([])
+    private var map = SlotMap()
     private var digest: UInt64?
     /// The peers whose map is equal to `map`.
     private var agreeing: Set<NodeID> = []
-    private var localBlocks: Set<Int> = []
+    private(set) var localBlocks: Set<Int> = []
     /// The blocks whose keys this node lists. They always include its home, because a client that asks a node without
     /// slots has an outdated map, and may have asked the other nodes before they took over.
     private(set) var listedBlocks: Set<Int> = []
@@ -106,7 +106,7 @@ final class Redirection {
 
     func holds(_ key: ByteBuffer) -> Bool { self.localBlocks.contains(SlotMap.block(of: key)) }
 
-    /// This node's part of a key count. The parts of all holders add up to exactly `total`.
+    /// Estimates this node's part of a key count. The parts of all holders add up to exactly `total`.
     func share(of total: Int) -> Int {
         self.localBlocks.reduce(0) { sum, block in
             sum + total * (block + 1) / SlotMap.blockCount - total * block / SlotMap.blockCount

@@ -5,8 +5,6 @@ import NIOCore
 /// The value of `--resp-cluster`.
 package enum ClusterSupport: String, Sendable {
     case off
-    /// The node answers Redis Cluster clients, and serves every key.
-    case on
     /// The node answers Redis Cluster clients, and redirects the keys outside its slots.
     case redirect
 }
@@ -161,8 +159,6 @@ final class Sentinel {
             address: settings.address ?? RedisAddress(host: "", port: 0), syncs: settings.syncs, isAsked: self.isAsked,
             beats: !self.service.isLargeCluster,
             clusterRole: settings.isClusterNode ? self.clusterRole(serves: serves, isOpen: isOpen) : .standalone)
-        // The digest is not known yet, but the map depends on whether there is one.
-        if settings.clusterSupport == .redirect { localOffer.mapDigest = 0 }
         let all = self.peers.values.filter { $0.silentBeats < Self.beatsUntilDown }.map(\.offer) + [localOffer]
         self.offers = all.filter { isInTouch && $0.standing != .closed }.sorted { $0.node.rawValue < $1.node.rawValue }
         // If no other node is available, offer this degraded one, which still serves some requests.
@@ -170,9 +166,8 @@ final class Sentinel {
         if settings.isClusterNode {
             self.service.lacksQuorum = !isInTouch
             self.service.clusterMode.update(self.offers)
-            localOffer.listingNode = self.service.clusterMode.holders.first?.node
             localOffer.isFlushing = self.service.flushes > 0
-            if localOffer.mapDigest != nil { localOffer.mapDigest = self.service.clusterMode.mapDigest }
+            localOffer.mapDigest = self.service.clusterMode.mapDigest
         }
         if localOffer != self.localOffer {
             self.localOffer = localOffer
@@ -186,14 +181,14 @@ final class Sentinel {
         let host = self.service.host
         guard serves, host.isNormalMember else { return .withoutSlots }
         let currentRole = self.localOffer?.clusterRole ?? .withoutSlots
-        // After a pause, clients may have loaded a map without this node, so it must not remain the listing node.
+        // After a pause, clients may have loaded a map without this node, so it takes its slots with a new epoch.
         if currentRole.since != 0, !self.hasMissedBeats { return currentRole }
         let offers = self.peers.values.map(\.offer)
         // When the whole cluster starts, clients need not wait until the first node is open.
         let isNeeded =
             offers.count >= host.peerCount && !offers.contains { $0.standing == .open && $0.clusterRole.since != 0 }
         guard isOpen || isNeeded else { return .withoutSlots }
-        // Choose a later time than any peer's, so that a slow clock cannot make this node the listing node.
+        // Choose a later time than any peer's, because clients expect a new epoch to be the highest.
         let latest = offers.map(\.clusterRole.since).max() ?? 0
         return .holdsSlots(since: max(host.clusterTime.milliseconds, min(latest, .max - 1) + 1))
     }

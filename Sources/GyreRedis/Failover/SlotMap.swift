@@ -10,7 +10,7 @@ struct SlotHolder: Equatable {
 }
 
 extension [Offer] {
-    /// The nodes that hold slots, ordered by `since`. The first one is the listing node (see `ClusterMode`).
+    /// The nodes that hold slots, ordered by `since`.
     var slotHolders: [SlotHolder] {
         let holders = self.compactMap { offer -> SlotHolder? in
             guard case .holdsSlots(let since) = offer.clusterRole else { return nil }
@@ -38,11 +38,8 @@ struct SlotMap: Equatable {
     /// The holder of each block. Empty if there are no holders.
     private let blocks: [SlotHolder]
 
-    /// Assigns the blocks by rendezvous hashing. The first of `holders` is the listing node, and gets the first block.
-    init(_ holders: [SlotHolder]) {
-        let blocks = 0..<(holders.isEmpty ? 0 : Self.blockCount)
-        self.blocks = blocks.map { $0 == 0 ? holders[0] : Self.holder(ofBlock: $0, among: holders) }
-    }
+    /// Creates a map without holders.
+    init() { self.blocks = [] }
 
     /// Gives each of the sorted `members` one range, its *home*. The holders share the homes of the other members.
     init(_ holders: [SlotHolder], homesOf members: [NodeID]) {
@@ -87,9 +84,4 @@ struct SlotMap: Equatable {
     func holder(ofBlock block: Int) -> SlotHolder? { self.blocks.isEmpty ? nil : self.blocks[block] }
 
     func slots(of node: NodeID) -> [ClosedRange<Int>] { self.runs.filter { $0.holder.node == node }.map(\.slots) }
-
-    private static func holder(ofBlock block: Int, among holders: [SlotHolder]) -> SlotHolder {
-        func weight(_ holder: SlotHolder) -> UInt64 { StableHash.xxh3(UInt64(block), seed: holder.node.rawValue) }
-        return holders.dropFirst().reduce(holders[0]) { weight($1) > weight($0) ? $1 : $0 }
-    }
 }

@@ -140,10 +140,10 @@ final class Notifications {
     /// Whether the message is a notification that another node delivers to Redis Cluster clients, which subscribe on
     /// every node.
     func concernsOtherNode(_ message: ByteBuffer, on channel: ByteBuffer) -> Bool {
-        guard let redirection = self.service.clusterMode.redirection, Self.isNotificationChannel(channel),
+        guard self.service.isClusterNode, Self.isNotificationChannel(channel),
             let subject = Self.subject(of: channel)
         else { return false }
-        return !redirection.holds(subject.key ?? message)
+        return !self.service.clusterMode.redirection.holds(subject.key ?? message)
     }
 
     func onSecond(at now: Instant) {

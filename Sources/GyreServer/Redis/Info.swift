@@ -2,6 +2,7 @@ import Glibc
 import GyreBase
 import GyreNode
 import GyreRedis
+import GyreRing
 import NIOCore
 
 /// Builds the reply to `INFO`. It describes this node and its connections, in the fields that Redis clients use to
@@ -24,6 +25,8 @@ struct Info {
     let shell: NodeShell
     /// The port of the Redis listener.
     let port: Int
+    /// Whether the client adds up the figures of all nodes, as a Redis Cluster client does.
+    let isForClusterClient: Bool
 
     /// The text of the sections in `names`, or of the default sections if it is empty. Names are case-insensitive, and
     /// unknown ones are ignored.
@@ -71,8 +74,18 @@ struct Info {
     }
 
     /// This node's key counts for each database that the user may see in full.
+    ///
+    /// For a cluster client, each partition is counted only by the first of its owners that holds slots.
     private func keyspace(for user: User) -> [String] {
-        let found = self.shell.withNode { $0.sumUsage() }
+        let holders = Set(self.shell.redis.slotHolders)
+        let localNode = self.shell.identity.node
+        let ring = self.shell.node.ring
+        let found = self.shell.withNode { node in
+            node.sumUsage {
+                !self.isForClusterClient
+                    || ring.owners(of: PartitionID(index: $0)).first(where: holders.contains) == localNode
+            }
+        }
         // A partial count would look like data loss.
         guard found.uncounted == 0 else { return ["gyre_partitions_uncounted:\(found.uncounted)"] }
         return Database.buckets.enumerated().compactMap { number, bucket in

@@ -325,7 +325,8 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     }
 
     func run(_ request: ServerRequest) throws -> Reply? {
-        let info = Info(shell: self.shell, port: self.context?.localAddress?.port ?? 0)
+        let info = Info(
+            shell: self.shell, port: self.context?.localAddress?.port ?? 0, isForClusterClient: self.client.usesSlots)
         switch request {
         case .info(let sections): return .text(info.text(sections, for: self.client.user))
         case .settings(let patterns): return try info.settings(patterns)

@@ -177,10 +177,10 @@ struct ServeCommand: AsyncParsableCommand {
     var respAdvertise: String?
     @Option(
         help: """
-            Accept Redis Cluster clients: redirect, on or off. With redirect, the node behaves as in Redis Cluster. \
-            With on, it serves every key, but only one node lists and counts keys. Default: off.
+            Accept Redis Cluster clients: redirect or off. With redirect, the node behaves as a primary of Redis \
+            Cluster. Default: off.
             """,
-        completion: .list(["redirect", "on", "off"]))
+        completion: .list(["redirect", "off"]))
     var respCluster: String?
     @Option(help: "Region name of this cluster, such as eu. Use 'gyre region add' to link regions.") var region: String?
     @Option(help: "HOST:PORT that other regions use to reach this node, if it differs from --advertise.")
@@ -318,7 +318,8 @@ struct ServeCommand: AsyncParsableCommand {
         options.respAdvertise = try settings.address(self.respAdvertise, "resp-advertise", port: 0)
         options.respCluster =
             try settings.mode(
-                self.respCluster, "resp-cluster", mustBe: "redirect, on or off", on: "on",
+                self.respCluster, "resp-cluster",
+                mustBe: "redirect (with hash tags for commands on several keys) or off", on: "on",
                 ClusterSupport.init(rawValue:)) ?? .off
         options.otherListeners = listeners.http.map { [$0] } ?? []
         options.tls = try self.tls.settings(settings)

@@ -1,4 +1,4 @@
-"""Redis Cluster clients, and the checks that both cluster modes must pass."""
+"""Redis Cluster clients, and the checks that several tests share."""
 
 import contextlib
 import importlib

@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import redis
 from cluster_clients import KEYS, agreed_map, assert_each_key_once, check_commands, glide_scan, import_glide, redis_py, tool, valkey_glide
-from harness import is_error, until
+from harness import gyre, is_error, until
 from redis.crc import key_slot
 
 # `{a}` and `{b}` have the slots 15495 and 3300, in different halves.
@@ -22,6 +22,8 @@ GET {a} | SET {a} 1 | SET {b} 1 | MGET {b} {b}2 | MSET {a} 1 {a}2 2 | MSET {b} 1
 EVAL return(1) 1 {a} | EVAL return(1) 1 {b} | EVAL return(1) 2 {b} f | EVAL return(1) 0 | BLPOP {a} 0 | XREAD STREAMS {a} 0
 MULTI | INCR {b} | INCR {a} | EXEC | GET {b} | MULTI | INCR {b} | INCR f | EXEC | GET {b} | MULTI | INCR {b} | INCR {b}2 | EXEC
 KEYS {b}2 | KEYS {a}* | PUBLISH {a} hello | READONLY | GET {a} | PING
+DBSIZE | CLUSTER COUNTKEYSINSLOT 3300 | CLUSTER COUNTKEYSINSLOT 15495 | CLUSTER COUNTKEYSINSLOT 16384 | DEL {b}2 | RANDOMKEY
+CLUSTER GETKEYSINSLOT 3300 5 | CLUSTER GETKEYSINSLOT 3300 0 | CLUSTER GETKEYSINSLOT 15495 5 | CLUSTER GETKEYSINSLOT 3300 -1
 """
 
 
@@ -46,6 +48,7 @@ def test_replies_are_those_of_redis_cluster(cluster):
     nodes = cluster(2, partitions=16, resp_cluster="redirect")
     assert [(first, last) for first, last, _ in agreed_map(nodes)] == [(0, 8191), (8192, 16383)]
     until(lambda: "cluster_state:ok" in first.client()("CLUSTER", "INFO"), "the Redis cluster has formed")
+    assert node_of(nodes, "a").client()("SET", "{a}other", 1) == "OK"
     replies = converse(node_of(nodes, "b").client(), node_of(nodes, "a").ports["resp"])
     assert replies == converse(first.client(), second.port)
 
@@ -141,6 +144,15 @@ def test_each_key_is_listed_counted_and_announced_once(cluster):
         report = tool("redis-cli", nodes[0], "--cluster", "check", f"{nodes[0].host}:{nodes[0].ports['resp']}")
         assert f"{len(KEYS)} keys in 3 " in report
         assert "All 16384 slots covered" in report
+        for node in nodes:
+            client = node.client()
+            assert client("EVAL", "return redis.call('DBSIZE')", 0) == client("DBSIZE") == len(client("KEYS", "*"))
+
+        def keyspace_total():
+            infos = python.info("keyspace", target_nodes=python.PRIMARIES).values()
+            return sum(info["db0"]["keys"] for info in infos if info)
+
+        until(lambda: keyspace_total() == len(KEYS), "INFO keyspace adds up")
         assert python.set("{tag}:1", 1)
         assert php("keys", "{tag}:*") == ["{tag}:1"]
 
@@ -159,6 +171,11 @@ def test_each_key_is_listed_counted_and_announced_once(cluster):
         for node, subscriber in subscribers.items():
             assert sorted(subscriber.reply()[2] for _ in expected[node]) == expected[node]
             assert subscriber("PING") == ["pong", ""]
+
+
+def test_the_mode_without_redirections_is_refused(tmp_path):
+    result = gyre("serve", "--check", "--data", tmp_path, "--resp", "127.0.0.1:0", "--resp-cluster", "on", code=64)
+    assert "--resp-cluster must be redirect (with hash tags" in result.stderr
 
 
 def test_a_stopping_node_redirects_blocked_and_new_clients(cluster):
