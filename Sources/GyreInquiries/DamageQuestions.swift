@@ -7,6 +7,9 @@ package struct DamageReport: Codable, Hashable, Sendable {
         package let bucket: String
         package let key: String
 
+        /// The bucket and the key, quoted for a message.
+        package var quoted: String { "\(self.bucket)/\(self.key)".debugDescription }
+
         package init(bucket: String, key: String) {
             self.bucket = bucket
             self.key = key
@@ -27,6 +30,8 @@ package struct DamageReport: Codable, Hashable, Sendable {
     package var obstacle: String?
     /// Why the store cannot be opened. Set only by a node that waits instead of serving.
     package var unusable: String?
+    /// A recently written key whose vector clock approaches its limit.
+    package var longContextKey: Key?
 
     package init() {}
 
@@ -42,6 +47,7 @@ package struct DamageQuestion: Question {
     /// The counters of a status report that show that a node has something to answer.
     package static let counters = [
         StatusReport.storeDamaged, StatusReport.gapLeaves, StatusReport.corruptKeys, StatusReport.storeOutdated,
+        StatusReport.longContextEntries,
     ]
 
     package init() {}

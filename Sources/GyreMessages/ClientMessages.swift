@@ -118,8 +118,8 @@ package struct StatusReport: Hashable, Sendable {
     /// The counter that holds the number of entries in the longest causal context that the node has recently written.
     /// It is omitted if that number is below 512.
     package static let longContextEntries = "long_context_entries"
-    /// The counter that holds the token of the key with that longest context. The key is not named, because not every
-    /// user who sees the status may see key names.
+    /// The counter that holds the token of the key with that longest context. Only `DamageReport` names the key,
+    /// because not every user who sees the status may see key names.
     package static let longContextToken = "long_context_token"
     /// The counter that is 1 while the answering node knows of a ring change in progress.
     package static let ringChanging = "ring_changing"

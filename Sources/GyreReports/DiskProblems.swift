@@ -95,7 +95,7 @@ extension DamageReport {
         }
         var parts: [String] = []
         if self.keyCount > 0 {
-            let names = self.keys.map { "\($0.bucket)/\($0.key)".debugDescription }
+            let names = self.keys.map(\.quoted)
             parts.append("\(countText(self.keyCount, "key")) (\(list(names, of: self.keyCount)))")
         }
         if self.rangeCount > 0 {

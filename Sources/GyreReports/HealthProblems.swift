@@ -1,5 +1,6 @@
 import GyreBase
 import GyreCausality
+import GyreInquiries
 package import GyreMembership
 import GyreMessages
 
@@ -13,12 +14,14 @@ extension StatusSummary {
     }
 
     /// Warns of a key whose vector clock approaches `VersionVector.actorsMax` entries.
-    static func longContexts(_ rows: [Row]) -> [String] {
+    static func longContexts(_ rows: [Row], _ damage: [NodeID: DamageReport]) -> [String] {
         guard let entries = rows.compactMap({ $0.counter(StatusReport.longContextEntries) }).max() else { return [] }
         let row = rows.first { $0.counter(StatusReport.longContextEntries) == entries }
         let token = row?.counter(StatusReport.longContextToken).map { " (token \(Token(rawValue: $0)))" } ?? ""
+        // Only administrators receive the name.
+        let key = row.flatMap { damage[$0.record.node]?.longContextKey }.map { "the key \($0.quoted)" }
         return [
-            "the vector clock of a recently written key\(token) has \(entries) entries, and writes fail beyond "
+            "the vector clock of \(key ?? "a recently written key" + token) has \(entries) entries, and writes fail beyond "
                 + "\(VersionVector.actorsMax). Check for nodes that crash repeatedly. To shorten the clock, delete the key and write it again later"
         ]
     }

@@ -6,10 +6,12 @@ import GyreMessages
 
 extension StatusSummary {
     /// Gathers the status of all members, and then sends follow-up queries for details. `timeout` applies to each of
-    /// the two rounds.
+    /// the two rounds. Set `namesKeys` only if the summary is shown to the client's own user.
     ///
     /// - Throws: if no node responds.
-    package static func gather(_ client: GyreClient, timeout: Duration) async throws(GyreError) -> StatusSummary {
+    package static func gather(_ client: GyreClient, timeout: Duration, namesKeys: Bool = false) async throws(GyreError)
+        -> StatusSummary
+    {
         let status = try await client.gatherStatus(timeout: timeout, acceptsMissingFigures: true)
         // These queries may fail, because the rest of the status is still worth showing.
         async let links = client.answers(
@@ -22,9 +24,11 @@ extension StatusSummary {
         async let damage = client.answers(to: DamageQuestion(), of: Array(damaged), timeout: timeout)
         async let regions = RegionSummary(status, client, timeout: timeout)
         let change = status.isRingChanging || status.hasAbsentMembers ? try? await client.ringReport() : nil
+        var reports = await damage
+        if !namesKeys { for node in reports.keys { reports[node]?.longContextKey = nil } }
         return StatusSummary(
             status, change, links: await links, foundingWaits: await waits, regions: await regions,
-            backups: BackupSummary(Array(await backups.values)), damage: await damage)
+            backups: BackupSummary(Array(await backups.values)), damage: reports)
     }
 }
 

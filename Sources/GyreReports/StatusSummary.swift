@@ -169,7 +169,7 @@ package struct StatusSummary: Sendable {
     private static func problems(_ rows: [Row], _ status: ClusterStatus, _ damage: [NodeID: DamageReport]) -> [String] {
         var problems = Self.degradedNodes(rows) + Self.foundingWaits(rows) + LinkProblems(rows).texts
         problems += MemberProblems(rows, replicas: status.reports.first.map { Int($0.replicas) } ?? 0).texts
-        problems += Self.missingQuorums(rows) + Self.longContexts(rows)
+        problems += Self.missingQuorums(rows) + Self.longContexts(rows, damage)
         let down = rows.filter { $0.state == "down" }.map(\.record.name)
         if rows.contains(where: \.isLost), rows.allSatisfy({ $0.isLost || ["joining", "removed"].contains($0.state) }) {
             let advice =

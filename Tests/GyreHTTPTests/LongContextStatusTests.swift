@@ -1,5 +1,6 @@
 import GyreBase
 import GyreClient
+import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreReports
@@ -22,5 +23,9 @@ struct LongContextStatusTests {
             problems.contains {
                 $0.contains("(token \(Token(rawValue: 7))) has 600 entries, and writes fail beyond 1024")
             })
+        var damage = DamageReport()
+        damage.longContextKey = DamageReport.Key(bucket: "carts", key: "ada")
+        let named = StatusSummary(ClusterStatus(reports: [report]), damage: [record.node: damage]).problems
+        #expect(named.contains { $0.contains("the key \"carts/ada\" has 600 entries") })
     }
 }

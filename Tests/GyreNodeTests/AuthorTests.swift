@@ -216,5 +216,7 @@ struct AuthorTests {
         #expect(key.cluster.counter(StatusReport.longContextEntries, of: 1) == (entries == 512 ? 512 : nil))
         let token = key.cluster.counter(StatusReport.longContextToken, of: 1)
         #expect(token == (entries == 512 ? key.name.token.rawValue : nil))
+        let named = key.cluster.nodes[1].node.longContextKey
+        #expect(named == (entries == 512 ? key.name : nil))
     }
 }

@@ -29,7 +29,7 @@ struct AuthorState {
     var isTakingBack = false
     /// The longest recently written causal context: its number of entries, its key's token, and when `gyre status`
     /// stops warning about it.
-    var longContext = (entries: 0, token: Token(rawValue: 0), until: Instant.start)
+    var longContext = (entries: 0, name: ObjectName?.none, until: Instant.start)
     var leases = StoredLeases()
     private var random: SeededRandom
 

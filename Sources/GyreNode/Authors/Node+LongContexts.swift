@@ -1,4 +1,4 @@
-import GyreBase
+package import GyreBase
 import GyreCausality
 import GyreMembership
 import GyreMessages
@@ -65,21 +65,26 @@ extension Node {
     }
 
     /// Records the length of a written context, so that `gyre status` can warn about long ones.
-    mutating func noteLength(of context: VersionVector, token: Token) {
+    mutating func noteLength(of context: VersionVector, in name: ObjectName) {
         let entries = context.entries.count
         guard entries >= VersionVector.actorsMax / 2,
             entries >= self.authors.longContext.entries || self.now.instant >= self.authors.longContext.until
         else { return }
-        self.authors.longContext = (entries, token, self.now.instant.advanced(by: Self.longContextWarningSpan))
+        self.authors.longContext = (entries, name.copied, self.now.instant.advanced(by: Self.longContextWarningSpan))
+    }
+
+    /// The key whose long context `gyre status` warns about.
+    package var longContextKey: ObjectName? {
+        self.now.instant < self.authors.longContext.until ? self.authors.longContext.name : nil
     }
 
     /// The counters with which `gyre status` warns about a long context.
     var longContextCounters: [StatusReport.Counter] {
-        guard self.now.instant < self.authors.longContext.until else { return [] }
-        let entries = UInt64(self.authors.longContext.entries)
+        guard let name = self.longContextKey else { return [] }
         return [
-            StatusReport.Counter(name: StatusReport.longContextEntries, value: entries),
-            StatusReport.Counter(name: StatusReport.longContextToken, value: self.authors.longContext.token.rawValue),
+            StatusReport.Counter(
+                name: StatusReport.longContextEntries, value: UInt64(self.authors.longContext.entries)),
+            StatusReport.Counter(name: StatusReport.longContextToken, value: name.token.rawValue),
         ]
     }
 }

@@ -126,7 +126,7 @@ extension Node {
             if self.puts[index].replicas.target(at: self.puts[index].localIndex) == nil {
                 self.noteChange(change, of: self.puts[index].name)
                 self.authors.written.insert(self.puts[index].name.token)
-                self.noteLength(of: context, token: self.puts[index].name.token)
+                self.noteLength(of: context, in: self.puts[index].name)
             } else {
                 self.handoff.onHintStored(
                     for: self.puts[index].replicas.owners.node(at: self.puts[index].localIndex), &self)

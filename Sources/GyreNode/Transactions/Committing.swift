@@ -94,7 +94,7 @@ extension Node {
                 if hasRoom || isEnding { holders.append(holder) }
             }
             if let context = RecordRules.longContext(of: read.record) {
-                self.noteLength(of: context, token: put.name.token)
+                self.noteLength(of: context, in: put.name)
                 let preferred = holders.filter { holder in holder.dot.map { context.counter(of: $0.node) > 0 } ?? false
                 }
                 if !preferred.isEmpty { holders = preferred }

@@ -106,9 +106,11 @@ extension NodeShell {
             "\(hexadecimal($0.lowerBound.rawValue))-\(hexadecimal($0.upperBound.rawValue))"
         }
         report.rangeCount = damage.ranges.count
-        report.keys = names.prefix(DamageReport.namedMax).map {
-            DamageReport.Key(bucket: String(buffer: $0.bucket), key: String(buffer: $0.key))
+        func text(_ name: ObjectName) -> DamageReport.Key {
+            DamageReport.Key(bucket: String(buffer: name.bucket), key: String(buffer: name.key))
         }
+        report.keys = names.prefix(DamageReport.namedMax).map(text)
+        report.longContextKey = self.node.longContextKey.map(text)
         report.keyCount = names.count
         report.isOutdated = damage.mayHaveRevived
         report.obstacle = self.repair.obstacle
