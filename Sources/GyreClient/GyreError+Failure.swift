@@ -29,6 +29,7 @@ extension GyreError {
             case .notAtomic: .notAtomic
             case .exists: .exists
             case .lockBusy: .lockBusy
+            case .lockTimeout: .lockTimeout
             case .conflict: .conflict
             case .unexpectedResponse: GyreError(.badRequest, "the node sent an unexpected response")
             }
@@ -106,9 +107,12 @@ extension GyreError {
         try: "read it with LRANGE, HSCAN, SSCAN, ZSCAN or XRANGE from a Redis client")
 
     private static let corrupt = GyreError(
-        .corrupt, "every replica that responded has a corrupt copy of the key",
-        try: "read from all replicas with reads: .all",
-        command: "read from all replicas with --r all")
+        .corrupt, "the key's record is corrupt or lost on its replicas",
+        try: "run 'gyre status', which names the lost keys and the next step")
+
+    private static let lockTimeout = GyreError(
+        .unavailable, "\(Failure.lockTimeout.explanation); nothing was changed",
+        try: "retry, and look for slow scripts with the Redis command SLOWLOG GET")
 
     private static let missingSegment = GyreError(
         .corrupt, "a segment of this list is missing",

@@ -255,7 +255,7 @@ package final class RoutedClient {
             guard self.hasHealthyLine(besides: operation.tried) else { return operation.fail(error) }
             self.retryOnce(operation, error)
         case .unknown, .tooLarge, .timeout, .badRequest, .corrupt, .exists, .denied, .readOnly, .longList,
-            .missingSegment, .notAtomic, .lockBusy, .conflict, .unexpectedResponse:
+            .missingSegment, .notAtomic, .lockBusy, .lockTimeout, .conflict, .unexpectedResponse:
             operation.fail(error)
         }
     }

@@ -28,7 +28,7 @@ package enum Failure: Error, Hashable, Sendable {
     indirect case readOnly(BucketHome, bucket: String? = nil)
     /// The key is a list that is stored in segments, and the request cannot read segments.
     case longList
-    /// Every replica that answered holds a corrupt record.
+    /// The key's record is corrupt or lost on so many owners that it cannot be read.
     case corrupt
     /// A list refers to a segment that its owners do not have.
     case missingSegment
@@ -38,6 +38,8 @@ package enum Failure: Error, Hashable, Sendable {
     case exists
     /// Another request holds the key's lock, and this one does not wait. Nothing was changed.
     case lockBusy
+    /// Another request has kept the key locked for as long as this one could wait. Nothing was changed.
+    case lockTimeout
     /// What the operation had read or locked is no longer valid. Nothing was changed, and it can start again.
     case conflict
     /// The node's response does not fit the request, which is a bug.
@@ -85,11 +87,12 @@ extension Failure {
         case .clocksDisagree: "the clocks of the nodes disagree"
         case .readOnly(let home, let bucket): home.refusalText(bucket: bucket)
         case .longList: "the list is stored in segments, which this request cannot read"
-        case .corrupt: "the record is corrupt on every replica that responded"
+        case .corrupt: "the record is corrupt or lost on its replicas"
         case .missingSegment: "a segment of the list is missing"
         case .notAtomic: "the transaction cannot be atomic while a node is down"
         case .exists: "the key already exists"
         case .lockBusy: "the key is locked by another request"
+        case .lockTimeout: "the key stayed locked by a slow script or transaction"
         case .conflict: "another request changed the key concurrently"
         case .unexpectedResponse: "a node sent an unexpected response"
         }

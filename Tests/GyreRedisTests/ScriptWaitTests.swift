@@ -19,6 +19,15 @@ struct ScriptWaitTests {
         try converse("GET u -> $1 1", in: cluster)
     }
 
+    @Test(arguments: ["INCR u", "MSETNX u 1 v 2"]) func aCommandBehindASlowScriptBlamesTheScript(command: String) throws
+    {
+        let cluster = try RedisCluster.strict(nodes: 3)
+        try cluster.send(cluster.connect(0), "EVAL 'INCR u;SLEEP 9000' 1 u")
+        try converse(
+            "\(command) -> -UNAVAILABLE the key stayed locked by a slow script or transaction; nothing was changed",
+            in: cluster, on: cluster.connect(1))
+    }
+
     @Test func aScriptReleasesItsProcessIfItsReadStalls() throws {
         let cluster = try RedisCluster.strict(nodes: 4)
         try converse("SET u old\nwait 100", in: cluster)

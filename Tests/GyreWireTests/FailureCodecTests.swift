@@ -23,6 +23,7 @@ struct FailureCodecTests {
         arguments: [
             (Failure.diskFull, Failure.unavailable(needed: 0, got: 0)),
             (.clocksDisagree, .unavailable(needed: 255, got: 255)),
+            (.lockTimeout, .unavailable(needed: 255, got: 0)),
             (
                 .longList,
                 .badRequest("the list has passed 32 MiB and lies in segments; read it with LRANGE of a Redis client")

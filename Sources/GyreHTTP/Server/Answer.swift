@@ -123,7 +123,6 @@ struct Refusal: Error {
         case .exists?: "read the key first, or omit the If-None-Match header"
         case .timeout?: "try again, and note that a write that timed out may still take effect"
         case .denied?: "authenticate as a user who has the required permission"
-        case .corrupt?: "read from all replicas with r=all"
         default: nil
         }
     }

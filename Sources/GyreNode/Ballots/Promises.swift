@@ -209,7 +209,7 @@ extension Node {
 
     private mutating func refuse(_ request: PromiseRequest, of node: NodeID) {
         if node == self.me { return self.ballots.deferred.append(.lockRefused(request.tag)) }
-        self.send(node, .fetched(tag: request.tag, .overloaded))
+        self.send(node, .fetched(tag: request.tag, self.isLostEverywhere(request.name.token) ? .corrupt : .overloaded))
     }
 }
 

@@ -15,6 +15,8 @@ struct ExpiryNotices {
     var until = Instant.start
     /// Whether every change of a local record is reported too, as client-side caching requires.
     var reportsStored = false
+    /// The number of gets that were reported because they counted a fallback.
+    var fallbackReads: UInt64 = 0
     /// Where the next scan begins in the expiry index. `lookAt` is the earliest time for that scan.
     var place = EndingPlace(.firstExpiry)
     var lookAt = Instant.start

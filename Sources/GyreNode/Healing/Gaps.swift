@@ -80,6 +80,11 @@ final class Gaps<Host: GapHost & ~Copyable> {
     func isBlocked(_ partition: Int) -> Bool { self.partitions[partition]?.failures ?? 0 >= Self.failuresMax }
     var partitionsWithGaps: [Int] { self.partitions.keys.sorted() }
 
+    /// Whether this node has tried in vain to fill the leaf, and all other owners lack it too.
+    func isLostEverywhere(leaf: Int, of partition: Int) -> Bool {
+        self.isBlocked(partition) && self.partitions[partition]?.lost.contains(leaf) ?? false
+    }
+
     /// Whether the stored trees still include the records that the last salvage has lost.
     var needsCheckpoint: Bool { !self.stored.ranges.isEmpty }
 
@@ -309,7 +314,7 @@ final class Gaps<Host: GapHost & ~Copyable> {
         let peers = owners.filter { $0 != host.me }
         self.partitions[partition]?.round = GapRound(
             leaves: gap.open, generation: host.ringGeneration, acceptsLoss: gap.acceptsLoss, peers: peers,
-            vouchedByAll: peers.isEmpty ? LeafSet() : gap.open)
+            vouchedByAll: peers.isEmpty ? LeafSet() : gap.open, lackedByAll: gap.open)
         self.beginPeer(partition, &host)
     }
 
@@ -342,6 +347,7 @@ final class Gaps<Host: GapHost & ~Copyable> {
         }
         guard let partition = asked?.key, let round = asked?.value.round else { return }
         guard let incomplete else { return self.failPeer(partition, &host) }
+        self.partitions[partition]?.round?.lacked = incomplete
         let vouched = LeafSet(round.current.leaves.filter { !incomplete.contains($0) })
         guard round.step == .askingBefore(tag: tag) else { return self.finishPeer(partition, vouching: vouched, &host) }
         self.partitions[partition]?.round?.current = vouched
@@ -395,6 +401,7 @@ final class Gaps<Host: GapHost & ~Copyable> {
     private func endRound(_ partition: Int, _ host: borrowing Host) {
         guard var gap = self.partitions.removeValue(forKey: partition), let round = gap.round.take() else { return }
         let isCurrent = round.generation == host.ringGeneration && round.peers.isEmpty
+        gap.lost = isCurrent ? round.lackedByAll : LeafSet()
         // An owner that fails repeatedly must not prevent an operator from accepting the loss.
         let settles = round.acceptsLoss && isCurrent && (!round.hasFailed || gap.failures >= Self.failuresMax)
         for leaf in gap.open.leaves where round.leaves.contains(leaf) {

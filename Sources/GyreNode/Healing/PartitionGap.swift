@@ -17,6 +17,8 @@ struct PartitionGap {
     var restoresInFlight = 0
     /// The leaves that close once their suspects are stored.
     var settled = LeafSet()
+    /// The leaves that every owner lacked in the last round.
+    var lost = LeafSet()
     var round: GapRound?
     /// The number of rounds that have ended with leaves still open.
     var failures = 0
@@ -57,6 +59,10 @@ struct GapRound {
     var current = LeafSet()
     /// The leaves that every owner has vouched for.
     var vouchedByAll: LeafSet
+    /// The leaves that every owner has reported as incomplete.
+    var lackedByAll: LeafSet
+    /// The leaves that the current owner has reported as incomplete.
+    var lacked = LeafSet()
     /// The leaves that at least one owner has vouched for.
     var vouchedByAny = LeafSet()
     /// Whether a reachable owner could not be fetched from.
@@ -66,6 +72,8 @@ struct GapRound {
     mutating func finishPeer(vouching leaves: LeafSet) {
         self.vouchedByAll.formIntersection(leaves)
         self.vouchedByAny.formUnion(leaves)
+        self.lackedByAll.formIntersection(self.lacked)
+        self.lacked = LeafSet()
         self.peers.removeLast()
         self.deadline = .distantFuture
     }

@@ -47,6 +47,13 @@ extension Node {
             && self.gaps.contains(leaf: self.trees.shape.leaf(of: token), of: self.trees.shape.partition(of: token))
     }
 
+    /// Whether the key with this token lies in a gap that no owner can fill. Requests for it fail as `corrupt`.
+    func isLostEverywhere(_ token: Token) -> Bool {
+        let shape = self.trees.shape
+        return self.isInGap(token)
+            && self.gaps.isLostEverywhere(leaf: shape.leaf(of: token), of: shape.partition(of: token))
+    }
+
     mutating func onRepairMessage(from node: NodeID, _ message: RepairMessage) {
         switch message {
         case .askGaps(let tag, let first, let last):

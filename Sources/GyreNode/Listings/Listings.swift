@@ -261,6 +261,7 @@ extension Node {
     /// unavailable, the client's next request fails.
     private mutating func failList(_ operation: ListOperation, got: Int) {
         if operation.hasComeForward { return self.endList(operation, next: operation.position) }
+        if self.isLostEverywhere(operation.position.first) { return self.answer(operation.target, .failed(.corrupt)) }
         self.counters.unavailable += 1
         let failure = Failure.unavailable(needed: UInt8(operation.needed), got: UInt8(clamping: got))
         self.answer(operation.target, .failed(failure))

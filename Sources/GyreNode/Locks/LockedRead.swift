@@ -25,6 +25,9 @@ struct LockedRead {
     /// The answers, by index in `readers`; nil while one is outstanding.
     private var answers: [FetchOutcome?] = []
 
+    /// The owners whose latest answer was that their record is corrupt. This outlasts a new choice of readers.
+    private(set) var corrupt: [NodeID] = []
+
     // MARK: - Choosing the readers
 
     /// Replaces the readers by these owners.
@@ -79,6 +82,11 @@ struct LockedRead {
     mutating func setAnswer(_ outcome: FetchOutcome?, of node: NodeID) {
         guard let index = self.readers.firstIndex(of: node) else { return }
         self.answers[index] = outcome
+    }
+
+    mutating func noteDamage(_ outcome: FetchOutcome, at node: NodeID) {
+        if !self.corrupt.isEmpty { self.corrupt.removeAll { $0 == node } }
+        if case .corrupt = outcome, self.owner(replacedBy: node) == nil { self.corrupt.append(node) }
     }
 
     /// Compares the digests with the first reader's record.

@@ -417,9 +417,15 @@ extension Node {
         if !self.peers.quiet.isEmpty { self.failLocksCutOff() }
     }
 
-    /// Fails the request with `unavailable`, because too few owners have granted the lock.
+    /// Fails the request, because too few owners have granted the lock or could read the key.
     mutating func failLock(_ index: Int, got: Int? = nil) {
+        if self.locks[index].replicas.corrupt.count > self.quorum.replicas - self.quorum.majority
+            || self.isLostEverywhere(self.locks[index].name.token)
+        {
+            return self.endLock(index, .failed(.corrupt))
+        }
         self.counters.unavailable += 1
+        if self.isOnlyQueued(index) { return self.endLock(index, .failed(.lockTimeout)) }
         let needed = UInt8(
             clamping: max(self.locks[index].owners.count, self.quorum.majority, self.locks[index].needs.all))
         let got = UInt8(clamping: min(got ?? self.locks[index].granted, Int(needed) - 1))

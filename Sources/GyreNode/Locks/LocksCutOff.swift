@@ -24,6 +24,16 @@ extension Node {
         for index in self.found where self.isCutOff(index, at: now) { self.failLock(index) }
     }
 
+    /// Whether a lock is failing because another holder keeps it, although all its owners respond.
+    mutating func isOnlyQueued(_ index: Int) -> Bool {
+        guard case .asking = self.locks[index].phase, self.locks[index].inLineSince != nil else { return false }
+        let quiet = self.peers.quiet
+        let now = self.now.instant
+        return self.locks[index].replicas.readers.allSatisfy {
+            quiet.silence(of: $0, at: now) < LockOperation.lineInterval * 2
+        }
+    }
+
     private mutating func isCutOff(_ index: Int, at now: Instant) -> Bool {
         let name = self.locks[index].name
         let replicas = self.replicaSet(of: name.token, isSloppy: false, isRead: false)

@@ -112,6 +112,7 @@ extension Node {
     /// Handles a replica's answer to a locked read.
     mutating func onLockedReadReply(from node: NodeID, _ tag: UInt64, _ outcome: FetchOutcome) {
         guard let index = self.locks.index(of: tag), self.locks[index].strict?.confirming == nil else { return }
+        self.locks[index].replicas.noteDamage(outcome, at: node)
         switch self.locks[index].phase {
         case .asking where self.locks[index].path == .quick:
             guard node == self.locks[index].owners[1] else { break }

@@ -17,6 +17,9 @@ extension Node {
         _ request: ClientRequest, _ target: ReplyTarget, replicas: ReplicaSet, needed: UInt8, deadline: Instant,
         besides refuser: NodeID? = nil, isRefuserFull: Bool = false, delegate: NodeID? = nil
     ) {
+        if self.gaps.hasGaps, let name = request.name, self.isLostEverywhere(name.token) {
+            return self.answer(target, .failed(.corrupt))
+        }
         let isFull = self.disk.refuses(request)
         if case .peer(let node, _) = target, delegate == nil {
             if isFull { return self.answer(target, .failed(.diskFull)) }

@@ -47,6 +47,8 @@ package struct GetMachine: Sendable {
     package private(set) var recordAsked = SlotSet()
     /// Replicas whose digest is known.
     package private(set) var answered = SlotSet()
+    /// Replicas that have reported a corrupt record.
+    package var corrupt = SlotSet()
     /// The full records received, at most one per replica.
     package private(set) var records = SmallArray<(slot: Int, record: ByteBuffer)>()
     private var digests: InlineArray<7, UInt64> = InlineArray(repeating: 0)

@@ -66,6 +66,7 @@ extension Node {
         case .refused(let refusal):
             if refusal != .prepared, self.gets[index].replicas.target(at: slot) == nil {
                 self.beginHeal(self.gets[index].name)
+                self.gets[index].machine.corrupt.insert(slot)
             }
             step = self.gets[index].machine.onFailure(slot)
         default:
@@ -102,7 +103,9 @@ extension Node {
                 let digest = RecordDigest(of: record, name: self.gets[index].name)
                 step = self.gets[index].machine.onRecord(slot, record, digest.rawValue)
             }
-        case .corrupt, .overloaded: step = self.gets[index].machine.onFailure(slot)
+        case .corrupt, .overloaded:
+            if outcome == .corrupt { self.gets[index].machine.corrupt.insert(slot) }
+            step = self.gets[index].machine.onFailure(slot)
         }
         self.follow(index, step)
     }
@@ -145,6 +148,7 @@ extension Node {
             }
             self.counters.readsAnswered += 1
             self.exchanges.noteClientRead(latency: self.now.instant.since(operation.started))
+            self.reportFallbacks(of: operation)
             self.answer(
                 operation.target, self.found(record, operation.name, operation.readOptions, self.now.wall))
             self.noteSlow(operation, isDone: true)
@@ -156,14 +160,29 @@ extension Node {
             self.answer(
                 operation.target, self.found(record, operation.name, operation.readOptions, self.now.wall))
             self.noteSlow(operation, isDone: true)
+            self.reportFallbacks(of: operation)
             self.repair(operation, record)
         case .short(let got):
             let operation = self.removeGet(index)
+            if operation.machine.corrupt.intersection(operation.replicas.primaries) == operation.replicas.all {
+                self.answer(operation.target, .failed(.corrupt))
+                return self.noteSlow(operation, isDone: false)
+            }
             self.counters.unavailable += 1
             let failure = Failure.unavailable(needed: UInt8(operation.machine.needed), got: UInt8(got))
             self.answer(operation.target, .failed(failure))
             self.noteSlow(operation, isDone: false)
         }
+    }
+
+    /// Makes client-side caches drop the result of a get that has counted a fallback. Changes of hints are not reported,
+    /// so nothing else might ever invalidate it. To the tracking nodes, this is a record that they have not seen yet.
+    private mutating func reportFallbacks(of operation: GetOperation) {
+        guard self.notices.reportsStored, !operation.machine.answered.subtracting(operation.replicas.primaries).isEmpty
+        else { return }
+        self.notices.fallbackReads += 1
+        let digest = StableHash.xxh3(self.notices.fallbackReads, self.now.wall.milliseconds, seed: self.me.rawValue)
+        self.event(.stored(operation.name, digest: digest, unindexedExpiry: nil))
     }
 
     /// Restarts a get to read the whole record, because the tail of the journal is not enough for the reader.

@@ -136,6 +136,9 @@ extension Node {
     /// have long been silent.
     mutating func failForOwners(_ coordination: Coordination) {
         let now = self.now.instant
+        if self.gaps.hasGaps, coordination.keys.contains(where: { self.isLostEverywhere($0.name.token) }) {
+            return self.abort(coordination, .corrupt)
+        }
         _ = self.includeSlowOwners(after: coordination)
         for node in coordination.passed where !self.isReachable(node) && self.membership.isAlive(node) {
             self.peers.quiet.look(at: node, now)

@@ -223,7 +223,7 @@ extension Reply {
                     + "try again")
         case .lockLost:
             self = .error("UNAVAILABLE could not keep the keys locked on enough of their owners; nothing was changed")
-        case .busy: self = .error("UNAVAILABLE a key is locked by another transaction; nothing was changed")
+        case .busy: self.init(Failure.lockTimeout)
         case .tooLarge:
             self = .error(
                 "TOOLARGE a transaction or script can access at most \(TransactionLimits.keysMax) keys and write at "
@@ -272,7 +272,8 @@ extension Reply {
         case .unexpectedResponse: "ERR the node sent an unexpected response"
         case .badRequest(let reason): "ERR \(reason)"
         case .notMember: "NOTMEMBER this node is not an active member of the cluster; try another node"
-        case .corrupt: "CORRUPT the key's record is corrupt on every replica that responded"
+        case .corrupt: "CORRUPT the key's record is corrupt or lost on its replicas; see 'gyre status'"
+        case .lockTimeout: "UNAVAILABLE \(failure.explanation); nothing was changed"
         case .exists: "ERR the key already has a value"
         case .lockBusy: "ERR the key is locked by another command; nothing was changed"
         case .conflict: "ERR another command changed the key at the same time; nothing was changed"

@@ -18,6 +18,7 @@ import GyreMessages
 ///
 /// - full disk: *unavailable* with 0 and 0
 /// - clocks that disagree: *unavailable* with 255 and 255
+/// - timeout in a lock's queue: *unavailable* with 255 and 0
 /// - busy lock, conflict: *exists*
 /// - read-only bucket, long list, missing segment, unexpected response: *bad request* with a fixed reason
 ///
@@ -81,6 +82,7 @@ extension Failure {
             buffer.writeReason(reason)
         case .diskFull: Self.unavailable(needed: 0, got: 0).encode(into: &buffer)
         case .clocksDisagree: Self.unavailable(needed: .max, got: .max).encode(into: &buffer)
+        case .lockTimeout: Self.unavailable(needed: .max, got: 0).encode(into: &buffer)
         case .longList: Self.badRequest(Reason.longList).encode(into: &buffer)
         case .missingSegment: Self.badRequest(Reason.missingSegment).encode(into: &buffer)
         case .notAtomic: Self.badRequest(Reason.notAtomic).encode(into: &buffer)
@@ -100,6 +102,7 @@ extension Failure {
             switch (needed, try buffer.readFixed(as: UInt8.self)) {
             case (0, 0): self = .diskFull
             case (.max, .max): self = .clocksDisagree
+            case (.max, 0): self = .lockTimeout
             case (_, let got): self = .unavailable(needed: needed, got: got)
             }
         case Kind.unknown:

@@ -37,6 +37,22 @@ struct TrackingClusterTests {
         for client in clients { #expect(try cluster.messages(on: client) == invalidation("k")) }
     }
 
+    /// The tracking node reaches all owners, but the coordinator of its read does not.
+    @Test func aReadThatCountedAFallbackIsInvalidatedAtOnce() throws {
+        let fixture = try Fixture()
+        let cluster = fixture.cluster
+        try cluster.write("SET k v")
+        for owner in fixture.owners.dropFirst() {
+            cluster.dropMessages(from: owner, to: fixture.owners[0], true)
+            cluster.dropMessages(from: fixture.owners[0], to: owner, true)
+            try cluster.closeLink(owner, fixture.owners[0])
+        }
+        try cluster.wait(.seconds(20))
+        let client = try cluster.track(at: fixture.others[0])
+        let received = try cluster.ask(client, ["GET k"]) + " " + cluster.messages(on: client)
+        #expect(received.hasPrefix("$1 v") && received.contains(invalidation("k")), "\(received)")
+    }
+
     @Test func aLateReplicaDoesNotInvalidateTheNewValue() throws {
         let fixture = try Fixture()
         let cluster = fixture.cluster

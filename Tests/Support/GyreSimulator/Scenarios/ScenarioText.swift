@@ -59,7 +59,8 @@ enum ScenarioText {
         case .notMember: "refused: not yet a member\(never)"
         case .corrupt: "corrupt: no sound copy answered\(never)"
         case .exists: "refused: it exists\(never)"
-        case .diskFull, .clocksDisagree, .readOnly, .longList, .missingSegment, .notAtomic, .lockBusy, .conflict,
+        case .diskFull, .clocksDisagree, .readOnly, .longList, .missingSegment, .notAtomic, .lockBusy, .lockTimeout,
+            .conflict,
             .unexpectedResponse:
             "refused: \(failure)\(never)"
         case .denied(let reason): "denied: \(reason)"

@@ -221,7 +221,7 @@ extension SimWorld {
             self.operations[index].isUncertain = true
             self.mark(.writeUnknown)
         case .unavailable, .overloaded, .tooLarge, .badRequest, .notMember, .corrupt, .exists, .denied, .diskFull,
-            .clocksDisagree, .readOnly, .longList, .missingSegment, .notAtomic, .lockBusy, .conflict,
+            .clocksDisagree, .readOnly, .longList, .missingSegment, .notAtomic, .lockBusy, .lockTimeout, .conflict,
             .unexpectedResponse:
             if case .unavailable = failure { self.mark(.unavailable) }
             // If the only fault is a change of N, every owner is reachable, so the request must not fail.

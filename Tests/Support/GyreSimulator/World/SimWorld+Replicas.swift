@@ -140,7 +140,8 @@ extension Failure {
     var isOfRequest: Bool {
         switch self {
         case .badRequest, .denied, .tooLarge, .exists, .readOnly, .longList, .lockBusy, .conflict: true
-        case .unavailable, .unknown, .overloaded, .timeout, .notMember, .corrupt, .diskFull, .clocksDisagree,
+        case .unavailable, .lockTimeout, .unknown, .overloaded, .timeout, .notMember, .corrupt, .diskFull,
+            .clocksDisagree,
             .missingSegment, .notAtomic, .unexpectedResponse:
             false
         }
