@@ -29,6 +29,8 @@ enum ControlField: UInt8 {
     case retired
     /// An `Intent`. The coordinator removes it before storing the version.
     case intent
+    /// A time by which all fields of a hash have expired. It only schedules the removal of the hash.
+    case fieldsEnd
 
     var name: StaticString {
         switch self {
@@ -44,6 +46,7 @@ enum ControlField: UInt8 {
         case .seen: "\0seen"
         case .retired: "\0retired"
         case .intent: "\0intent"
+        case .fieldsEnd: "\0fields"
         }
     }
 
@@ -56,6 +59,7 @@ enum ControlField: UInt8 {
         switch name[1] {
         case UInt8(ascii: "a"): self = name.count == 4 ? .addition : .appends
         case UInt8(ascii: "e"): self = .end
+        case UInt8(ascii: "f"): self = .fieldsEnd
         case UInt8(ascii: "i"): self = .intent
         case UInt8(ascii: "j"): self = .journal
         case UInt8(ascii: "l"): self = .lifetime

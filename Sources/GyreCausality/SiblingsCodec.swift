@@ -288,6 +288,29 @@ extension Siblings {
         return latest
     }
 
+    /// A time by which all fields of the hash in an encoded record have expired. Nil for any other record, and if the key
+    /// itself expires by then. Does not allocate for a single version.
+    package static func fieldsEnd(of buffer: ByteBuffer) -> UInt64? {
+        var rest = ByteReader(buffer)
+        guard let summary = try? self.readSummary(from: &rest), VersionVector.skip(in: &rest) else { return nil }
+        var last: UInt64?
+        for place in 0..<summary.versionCount {
+            guard (try? rest.readVarint()) != nil, (try? rest.readVarint()) != nil else { return nil }
+            var content = rest
+            guard (try? content.readFixed(as: UInt64.self)) != nil, let flags = try? content.readFixed(as: UInt8.self),
+                flags & Format.metadata != 0
+            else { return nil }
+            let expiry: UInt64? = flags & Format.expiry == 0 ? UInt64.max : try? content.readVarint()
+            guard let expiry, let metadata = try? VersionMetadata(decoding: &content) else { return nil }
+            if !metadata.isEnding {
+                guard let end = metadata.fieldsEnd, end < expiry else { return nil }
+                last = max(last ?? 0, end)
+            }
+            if place + 1 < summary.versionCount, Version.value(inContent: &rest) == nil { return nil }
+        }
+        return last
+    }
+
     /// The earliest expiry in an encoded record, or nil if it has none or is malformed. Does not allocate for a single
     /// version.
     package static func earliestExpiry(of buffer: ByteBuffer) -> WallTime? {

@@ -137,6 +137,8 @@ public struct PutOptions: Hashable, Sendable {
     public var metadata: [UserMetadata] = []
     /// The TTL of the value; nil for the bucket's default. If the bucket has no default, the value does not expire.
     public var timeToLive: Duration?
+    /// Whether the value never expires, even if its bucket has a default TTL.
+    var isPermanent = false
     /// Whether the put fails if the key already has a value. If several clients try at once, one succeeds. During a
     /// network partition, one may succeed on each side.
     public var ifAbsent = false

@@ -83,6 +83,7 @@ private struct UpdateAttempt: Sendable {
     /// Whether the write requires an unchanged key. This is needed with `lww`, where reads would hide a concurrent
     /// update.
     private let isConditional: Bool
+    private let hasDefaultTTL: Bool
 
     init(
         reading name: ObjectName, with client: GyreClient, _ quorums: WriteQuorums, timeout: Duration?
@@ -101,6 +102,7 @@ private struct UpdateAttempt: Sendable {
         self.timeout = timeout
         self.response = response
         self.isConditional = bucket.conflicts == .lww
+        self.hasDefaultTTL = bucket.timeToLive != nil
     }
 
     /// The sibling that was written last.
@@ -110,14 +112,17 @@ private struct UpdateAttempt: Sendable {
     func put(_ value: EncodedValue, timeToLive: Duration?) async throws(GyreError) -> Bool {
         var timeToLive = timeToLive
         let keptExpiry = timeToLive == nil ? self.expiry : nil
+        let staysPermanent = self.hasDefaultTTL && timeToLive == nil && keptExpiry == nil && self.found.isFound
         if let keptExpiry { timeToLive = try await self.time(until: keptExpiry) }
         if self.isConditional {
             var write = try ClientCommit.Write(self.name, storing: value, timeToLive: timeToLive)
+            if staysPermanent { write.timeToLiveMilliseconds = PutRequest.forever }
             write.exactExpiry = keptExpiry
             return try await self.commit(write)
         }
-        let options = PutOptions(
+        var options = PutOptions(
             mode: .given(self.found.context), timeToLive: timeToLive, writes: self.writes, timeout: self.timeout)
+        options.isPermanent = staysPermanent
         do throws(GyreError) {
             _ = try await self.client.put(
                 self.name, value: value.bytes, options: value.applied(to: options), exactExpiry: keptExpiry)

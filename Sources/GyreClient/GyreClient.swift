@@ -170,6 +170,7 @@ public final class GyreClient: Sendable {
             ifAbsent: options.ifAbsent, writes: options.writes.size, primaryWrites: options.primaryWrites.size
         )
         request.exactExpiry = exactExpiry
+        if options.isPermanent { request.timeToLiveMilliseconds = PutRequest.forever }
         var result = try Self.writeResult(await self.call(.put(request), within: time), of: name)
         result.readBelowQuorum = readBelowQuorum
         return result

@@ -37,6 +37,7 @@ public struct KeyChange: Sendable {
     ) async throws(GyreError) {
         self.name = key.name
         self.isKeyOnly = isKeyOnly
+        let began = NIODeadline.now()
         guard let response = try await Self.get(key, isKeyOnly: isKeyOnly, ask: ask) else {
             self.isLongList = true
             return
@@ -48,7 +49,10 @@ public struct KeyChange: Sendable {
             self.record = record
             self.shown = shown
             self.isDeleted = shown.versions.isEmpty
-            self.readAt = try await clock(response).milliseconds
+            let now = try await clock(response)
+            // This is the time that `KeyState` would use. Creating one here would decode a large hash on the wrong thread.
+            let hasFields = shown.versions.contains { $0.collectionKind == .hash }
+            self.readAt = (hasFields ? now.rewound(to: began) : now).milliseconds
         case .notFound(let context):
             self.isDeleted = true
             if !isKeyOnly { self.shown = Siblings(context: context, sorted: []) }

@@ -57,10 +57,13 @@ private final class ClientCommitWork: Work {
             transaction.noteAddition()
             let now = transaction.key.now
             let exact = write.exactExpiry.map { max($0.milliseconds, now + 1) }
-            let expiry = exact ?? write.timeToLiveMilliseconds.map { now + min($0, UInt64.max - now) }
-            do { try transaction.key.put(value, expiry: expiry, metadata: write.metadata) } catch { return .abandoned }
+            let ttl = write.timeToLiveMilliseconds ?? transaction.key.defaultTTL ?? PutRequest.forever
+            let expiry: UInt64? = exact ?? (ttl == PutRequest.forever ? nil : now + min(ttl, UInt64.max - now))
+            do { try transaction.key.store(value, expiry: expiry, metadata: write.metadata) } catch {
+                return .abandoned
+            }
             transaction.notify(.string, "set")
-            if expiry != nil { transaction.notify(.generic, "expire") }
+            if expiry != nil, write.timeToLiveMilliseconds != nil { transaction.notify(.generic, "expire") }
         }
         return .done
     }

@@ -87,6 +87,7 @@ final class CollectionCache {
                     var key = try KeyState(response, get.name, at: self.store.clusterTime, isHead: true)
                     key.lock = get.lock
                     key.limits = self.store.collectionLimits(in: get.name.bucket)
+                    key.defaultTTL = self.store.defaultTTL(in: get.name.bucket)
                     return key
                 })
         }
@@ -129,10 +130,11 @@ final class CollectionCache {
         var before = self.known[name]?.journal
         var get = get
         get.journal = before?.mark ?? .start
-        let isStrictGet = lock == nil && sender == nil && self.store.usesBallots(in: name.bucket)
+        let isStrictGet = lock == nil && self.store.usesBallots(in: name.bucket)
         let fieldsAt = isStrictGet ? self.store.clusterTime : nil
         if isStrictGet, before?.collection?.all.hasExpiringMembers ?? false { get.hasExpiringFields = true }
-        let then = isStrictGet && !get.hasExpiringFields ? self.repeatingForExpiringFields(get, then: then) : then
+        let mayRepeat = isStrictGet && !get.hasExpiringFields
+        let then = mayRepeat ? self.repeatingForExpiringFields(get, through: sender, then: then) : then
         self.ask(.get(get), through: sender, timeout: self.timeout(lock)) { response in
             if case .found(let record) = response, let large = Siblings.largeJournal(in: record),
                 large.bytesMissing > 0, before?.collection?.isContinued(by: large) != true
@@ -159,20 +161,23 @@ final class CollectionCache {
                 guard !key.lacksLargeJournal else { return self.reload(get, through: sender, loads: loads, then: then) }
                 key.lock = lock
                 key.limits = self.store.collectionLimits(in: name.bucket)
+                key.defaultTTL = self.store.defaultTTL(in: name.bucket)
                 then(.success(key))
             } catch { then(.failure(error)) }
         }
     }
 
     /// Wraps `then` so that the get is repeated with `hasExpiringFields` set if it finds a hash with expiring fields.
-    private func repeatingForExpiringFields(_ get: GetRequest, then: @escaping Reader) -> Reader {
+    private func repeatingForExpiringFields(
+        _ get: GetRequest, through sender: (any RequestSender)?, then: @escaping Reader
+    ) -> Reader {
         { result in
             guard case .success(let key) = result, key.journal?.all.hasExpiringMembers ?? false else {
                 return then(result)
             }
             var again = get
             again.hasExpiringFields = true
-            self.fetch(again, then: then)
+            self.fetch(again, through: sender, then: then)
         }
     }
 
@@ -230,6 +235,7 @@ final class CollectionCache {
         // `lease` is nil for the locks of a transaction, which have no lease.
         let lease = get.lock.flatMap { self.store.leaseLeft(of: $0) > .zero ? $0 : nil }
         let limits = self.store.collectionLimits(in: get.name.bucket)
+        let defaultTTL = self.store.defaultTTL(in: get.name.bucket)
         self.store.doAside { [now = self.store.clusterTime] in
             Result { () throws(Failure) in
                 var key = try KeyState(.found(record: record), get.name, at: now, fieldsAt: fieldsAt) {
@@ -237,6 +243,7 @@ final class CollectionCache {
                 }
                 key.lock = get.lock
                 key.limits = limits
+                key.defaultTTL = defaultTTL
                 return key
             }
         } then: { result in

@@ -92,6 +92,11 @@ extension Execution {
             self.interruption = .tooLarge
             return .conflict
         }
+        // An assumed key does not know its bucket's default TTL, so the work must run again and read it.
+        if keys.contains(where: { self.executor.store.defaultTTL(in: $0.name.bucket) != nil }) {
+            self.interruption = .again
+            return .conflict
+        }
         for key in keys {
             if case .failure(let failure) = self.keep(key) { return failure }
         }

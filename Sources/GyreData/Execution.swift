@@ -433,10 +433,9 @@ package final class Execution {
         if let number = self.number { self.executor.renewing[number] = nil }
         self.unlock()
         if error == nil {
-            for (name, expiry) in self.transaction.fieldExpiries { self.executor.noteFieldExpiry(of: name, at: expiry) }
             for place in self.transaction.keys.indices where self.transaction.keys[place].isHollow {
                 guard !self.transaction.keys[place].isChanged else { continue }
-                self.executor.noteFieldExpiry(of: self.transaction.keys[place].name, at: 0)
+                self.executor.noteHollow(self.transaction.keys[place].name)
             }
             for place in self.transaction.keys.indices where self.transaction.keys[place].isScanned {
                 self.executor.cache.noteScan(of: self.transaction.keys[place].name)

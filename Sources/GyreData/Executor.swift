@@ -157,11 +157,10 @@ package final class Executor {
     static let joinedMax = 1_024
     /// The maximum number of commands that wait for one key.
     static let waitingMax = 16_384
-    /// The maximum number of hashes whose field expiry is tracked. An untracked hash whose fields have all expired
-    /// stays in listings until a command reads it.
-    private static let hashesMax = 65_536
-    /// The maximum number of hashes that are checked in one batch, and the pause between batches in milliseconds.
-    private static let (retirementsMax, retirementPause) = (512, 100 as UInt64)
+    /// The maximum number of entries in `hollowKeys`. Any other key is added again when a command reads it.
+    private static let hollowKeysMax = 512
+    /// The pause between two batches of `Retirement`s.
+    private static let retirementPause = TimeSpan.milliseconds(100)
     /// The first sequence number for the IDs of locks and writes. It is far above the numbers that connections use for
     /// writes that bypass the executor, so that `owns` can tell them apart.
     private static let firstSequence: UInt64 = 1 << 63
@@ -193,8 +192,9 @@ package final class Executor {
     var renewing: [UInt64: Execution] = [:]
     /// The number of calls to `onCollecting`, one for each garbage collection round that removes tombstones.
     var collectionRounds: UInt64 = 0
-    private var fieldExpiries: [ObjectName: UInt64] = [:]
-    private var nextFieldExpiry = UInt64.max
+    /// The collections in which a command has found no visible members, and when the next batch may be retired.
+    private var hollowKeys: Set<ObjectName> = []
+    private var retireAt = Instant.start
     private let window = AdmissionWindow()
     /// A separate window for transactions that need a slow owner, so that they do not delay the others.
     private let slowOwnerWindow = AdmissionWindow()
@@ -321,27 +321,21 @@ package final class Executor {
         for number in self.renewing.filter({ $0.value.isRenewalDue(at: now) }).keys.sorted() {
             self.renewing[number]?.renew(at: now)
         }
-        if !self.fieldExpiries.isEmpty { self.retireHashes(at: self.store.clusterTime.milliseconds) }
+        self.retireHollowKeys(at: now)
     }
 
-    // MARK: - Hashes whose fields expire
+    // MARK: - Collections without visible members
 
-    /// Schedules a check of whether all fields of a hash have expired. Of several times for one hash, the latest is
-    /// used.
-    func noteFieldExpiry(of name: ObjectName, at expiry: UInt64) {
-        if let known = self.fieldExpiries[name] {
-            self.fieldExpiries[name] = max(known, expiry)
-        } else if self.fieldExpiries.count < Self.hashesMax {
-            self.fieldExpiries[name.copied] = expiry
-            self.nextFieldExpiry = min(self.nextFieldExpiry, expiry)
-        }
+    func noteHollow(_ name: ObjectName) {
+        if self.hollowKeys.count < Self.hollowKeysMax { self.hollowKeys.insert(name.copied) }
     }
 
-    private func retireHashes(at now: UInt64) {
-        guard now >= self.nextFieldExpiry, !self.window.hasWaiters else { return }
-        let due = self.fieldExpiries.filter { $0.value <= now }.keys.sorted().prefix(Self.retirementsMax)
-        for name in due { self.fieldExpiries[name] = nil }
-        self.nextFieldExpiry = self.fieldExpiries.values.min().map { max($0, now + Self.retirementPause) } ?? .max
-        for name in due { self.run(Retirement(), on: [name], .exclusive) }
+    private func retireHollowKeys(at now: Instant) {
+        guard now >= self.retireAt, !self.window.hasWaiters else { return }
+        let due = self.hollowKeys.union(self.store.takeExpiredHashes())
+        guard !due.isEmpty else { return }
+        self.hollowKeys = []
+        self.retireAt = now.advanced(by: Self.retirementPause)
+        for name in due.sorted() { self.run(Retirement(), on: [name], .exclusive) }
     }
 }

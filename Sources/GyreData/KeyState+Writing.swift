@@ -47,9 +47,11 @@ extension KeyState {
     ) throws(KeyError) -> ClientRequest? {
         guard self.needsWrite else { return nil }
         guard !self.isTooLarge() else { throw self.sizeError }
+        // `expiry` already reflects the bucket's default TTL, which the coordinator would apply to a put without a TTL.
         var put = PutRequest(
             id: id, name: self.name, seen: .given(self.context), value: self.value ?? ByteBuffer(),
-            timeToLiveMilliseconds: self.ttl.map { max(1, $0) } ?? (self.isTouched ? PutRequest.forever : nil),
+            timeToLiveMilliseconds: self.ttl.map { max(1, $0) }
+                ?? (self.exists || self.isTouched ? PutRequest.forever : nil),
             writes: writes, primaryWrites: primaryWrites)
         if self.exists { put.diskNeed = self.diskNeed }
         var intent = Intent(expiry: self.expiry)
@@ -92,6 +94,9 @@ extension KeyState {
                 kind, into: &put, &intent, mayAppend: mayAppend, byRules: byRules, listsHidden: listsHidden,
                 wholeBytesMax,
                 removalTime: min(self.now, removalTime))
+            if !self.isHollow || self.hasOtherMembers, let members = self.members {
+                put.metadata = put.metadata.noting(fieldsOf: members)
+            }
         } else if let pages = self.pages {
             try self.encode(pages, into: &put, mayAppend: mayAppend, wholeBytesMax)
         }

@@ -69,6 +69,8 @@ package struct KeyState: Sendable {
     package var lock: RequestID?
     /// The size limits for collections in the key's bucket.
     package var limits = CollectionLimits.ordinary
+    /// The default TTL of the key's bucket in milliseconds. It applies when a value is created or replaced.
+    var defaultTTL: UInt64?
 
     let stored: Stored?
     /// The stored bytes, or nil if the key does not exist. Empty after a head-only read, for a changed collection, and
@@ -229,10 +231,24 @@ package struct KeyState: Sendable {
 
     // MARK: - Changing
 
+    private var defaultExpiry: UInt64? { self.defaultTTL.map { self.now + min($0, .max - self.now) } }
+    /// The expiry after a change that keeps the TTL, and that creates the key if it does not exist.
+    private var keptExpiry: UInt64? { self.exists ? self.expiry : self.defaultExpiry }
+
     /// Stores a string. If `expiry` is nil, the bucket's default TTL applies.
     package mutating func put(_ value: ByteBuffer, expiry: UInt64? = nil, metadata: VersionMetadata = .none)
         throws(KeyError)
     {
+        try self.store(value, expiry: expiry ?? self.defaultExpiry, metadata: metadata)
+    }
+
+    /// Stores a string, and keeps the TTL.
+    package mutating func putKeepingTTL(_ value: ByteBuffer) throws(KeyError) {
+        try self.store(value, expiry: self.keptExpiry)
+    }
+
+    /// Stores a string, which never expires if `expiry` is nil.
+    mutating func store(_ value: ByteBuffer, expiry: UInt64?, metadata: VersionMetadata = .none) throws(KeyError) {
         guard value.readableBytes <= Self.valueBytesMax else { throw .valueTooLarge(limit: Self.valueBytesMax) }
         self.metadata = metadata
         self.pages = nil
@@ -244,7 +260,7 @@ package struct KeyState: Sendable {
     /// Stores a HyperLogLog that includes all elements of the current one, and keeps the TTL.
     package mutating func extend(to all: HyperLogLog) throws(KeyError) {
         let followsSet = if case .value = self.edit { self.exists } else { false }
-        try self.put(all.encoded, expiry: self.expiry)
+        try self.putKeepingTTL(all.encoded)
         if !followsSet { self.edit = .hyperLogLog }
     }
 
@@ -257,11 +273,12 @@ package struct KeyState: Sendable {
         }
         let range = Int(offset)..<Int(offset) + bytes.readableBytes
         let isLarge = max(self.bytes, range.upperBound) > StringJournal.thresholdBytes
+        self.expiry = self.keptExpiry
         // The value is taken out, because a second reference would make each change copy it.
         var value = self.value.take() ?? ByteBuffer()
         guard isLarge else {
             value.overwrite(with: bytes, at: range.lowerBound)
-            try self.put(value, expiry: self.expiry)
+            try self.store(value, expiry: self.expiry)
             return value.readableBytes
         }
         if self.pages == nil { self.pages = PagedString(value) }
@@ -278,7 +295,7 @@ package struct KeyState: Sendable {
     package mutating func put(copyOf other: KeyState) throws(KeyError) {
         var other = other
         guard let kind = other.kind else {
-            try self.put(other.value ?? ByteBuffer(), expiry: other.expiry)
+            try self.store(other.value ?? ByteBuffer(), expiry: other.expiry)
             self.pages = other.pages
             return
         }
@@ -298,6 +315,7 @@ package struct KeyState: Sendable {
         let (sum, overflow) = (try self.integer() ?? 0).addingReportingOverflow(change)
         guard !overflow else { throw .overflow }
         if !self.exists { self.edit = .none }
+        self.expiry = self.keptExpiry
         (self.value, self.changedAt) = (ByteBuffer(string: String(sum)), self.access)
         switch self.edit {
         case .none, .expiry: self.edit = .sum(change)
@@ -326,6 +344,7 @@ package struct KeyState: Sendable {
         } else {
             if members.putCount != putCount { self.gainedAt = self.access }
             if members.extent >= extent { self.hasGrown = true }
+            self.expiry = self.keptExpiry
             (self.value, self.kind, self.members) = (ByteBuffer(), kind, members)
             (self.edit, self.changedAt) = (.members, self.access)
         }

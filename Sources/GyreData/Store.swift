@@ -34,6 +34,8 @@ package protocol Store: AnyObject {
     func freeAside(_ value: some Sendable)
     /// Returns false if the local disk is known to have no keys in the bucket.
     func mayHaveKeys(in bucket: ByteBuffer) -> Bool
+    /// Returns hashes whose fields have all expired, and that this node should remove. Each call continues the search.
+    func takeExpiredHashes() -> [ObjectName]
     /// Whether this node is the first of the object's reachable owners.
     func isFirstOwner(of name: ObjectName) -> Bool
     /// Whether enough owners are reachable to lock the object and to store it on `writes` of them.
@@ -58,6 +60,8 @@ package protocol Store: AnyObject {
     func usesBallots(in bucket: ByteBuffer) -> Bool
     /// How large the collections of that bucket may grow.
     func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits
+    /// The default TTL of that bucket, in milliseconds.
+    func defaultTTL(in bucket: ByteBuffer) -> UInt64?
     /// More than half of N.
     var majority: Int { get }
     /// Whether the siblings of that key are merged by the rules for `conflicts=lww` (see `Heads`).

@@ -46,8 +46,6 @@ package struct Transaction: Sendable {
     package var messages: [(message: ByteBuffer, channel: ByteBuffer)] = []
     /// The notifications to send after the commit, or nil if notifications are not wanted.
     package private(set) var events: [KeyEvent]?
-    /// Hashes, each with the time at which one of its fields expires.
-    package var fieldExpiries: [(name: ObjectName, expiry: UInt64)] = []
     /// The additional keys that the last command needs. If there are any, the command has had no effect and runs again
     /// after they have been read.
     package var missing: [ObjectName] = []

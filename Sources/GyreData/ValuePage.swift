@@ -13,6 +13,8 @@ package struct ValuePage: Sendable {
     package fileprivate(set) var string: PagedString?
     /// The requested elements of a long list, or fewer if a size limit was reached. Empty for any other value.
     package fileprivate(set) var elements: [ByteBuffer] = []
+    /// The time by which expiries are judged, in milliseconds since 1970. See `KeyState.now`.
+    package let now: UInt64
 }
 
 extension Executor {
@@ -79,11 +81,12 @@ private final class PageRead: RequestSender {
     private func onRead(_ key: KeyState) {
         guard case .found(let record) = self.response else {
             return self.reply(
-                .success(ValuePage(siblings: Siblings(context: key.context, sorted: []), collection: nil)))
+                .success(ValuePage(siblings: Siblings(context: key.context, sorted: []), collection: nil, now: key.now))
+            )
         }
         guard let siblings = try? Siblings(encoded: record) else { return self.reply(.failure(.corrupt)) }
         let collection = siblings.versions.count == 1 ? key.journal?.all ?? Collection(siblings.versions[0]) : nil
-        var page = ValuePage(siblings: siblings, collection: collection)
+        var page = ValuePage(siblings: siblings, collection: collection, now: key.now)
         page.string = key.pages
         guard let list = collection, list.isLong else { return self.reply(.success(page)) }
         let parts = list.parts([self.positions.clamped(to: 0..<list.length)]).map(\.part)

@@ -20,7 +20,7 @@ package struct ClientCommit: Hashable, Sendable {
         package let value: ByteBuffer?
         package let metadata: VersionMetadata
         /// Nil for the bucket's default TTL.
-        package let timeToLiveMilliseconds: UInt64?
+        package var timeToLiveMilliseconds: UInt64?
         /// See `PutRequest.exactExpiry`.
         package var exactExpiry: WallTime?
 

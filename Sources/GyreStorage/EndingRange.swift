@@ -27,6 +27,16 @@ package struct Ending: Hashable, Comparable, Sendable {
         }
     }
 
+    /// The sort key of a hash whose fields have all expired at this time. These entries follow all others, and an object
+    /// can have one in addition to its ordinary entry.
+    package init(fieldsEnd: UInt64) { self.rawValue = fieldsEnd | 1 << 63 }
+
+    /// The additional sort key of `record`, or nil unless it is a hash in which all fields expire.
+    package init?(ofFieldsIn record: ObjectRecord) {
+        guard let end = Siblings.fieldsEnd(of: record.body) else { return nil }
+        self.init(fieldsEnd: end)
+    }
+
     /// Tombstones sort first, followed by expiries in time order.
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }

@@ -401,11 +401,11 @@ package struct MemoryEngine: Sendable {
         var found: [(ending: Ending, name: ObjectName, stored: StoredRecord)] = []
         var behind: [(ending: Ending, name: ObjectName)] = []
         func look(_ name: ObjectName, _ stored: StoredRecord) {
-            guard case .present(let record) = stored,
-                let ending = range.isOfTombstones && Siblings.hideNumbers(record.body) ? .deleted : Ending(of: record)
-            else { return }
-            if range.contains(name, ending) { return found.append((ending, name, stored)) }
-            if case .passed(let place, _, _) = range, place.isReached(by: name, ending) {
+            guard case .present(let record) = stored else { return }
+            let own = range.isOfTombstones && Siblings.hideNumbers(record.body) ? .deleted : Ending(of: record)
+            for case let ending? in [own, Ending(ofFieldsIn: record)] {
+                if range.contains(name, ending) { return found.append((ending, name, stored)) }
+                guard case .passed(let place, _, _) = range, place.isReached(by: name, ending) else { continue }
                 behind.append((ending, name))
             }
         }

@@ -190,6 +190,8 @@ package struct RecordChange: Hashable, Sendable {
     package let after: RecordDigest
     /// The footprints of the old and the new record.
     package var footprints: (old: Footprint, new: Footprint) { (self.old, self.new) }
+    /// The new record's additional entry in the endings index. See `Ending(ofFieldsIn:)`.
+    package private(set) var fieldsEnding: Ending?
     private let old: Footprint
     private let new: Footprint
 
@@ -205,6 +207,7 @@ package struct RecordChange: Hashable, Sendable {
             old = Footprint(record)
         }
         self.init(before: before, after: after.digest, old: old, new: Footprint(after), effect: effect)
+        self.fieldsEnding = Ending(ofFieldsIn: after)
     }
 
     init(before: Before, after: RecordDigest, old: Footprint, new: Footprint, effect: Effect = .write) {

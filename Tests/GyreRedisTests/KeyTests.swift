@@ -73,7 +73,6 @@ struct KeyTests {
             HPEXPIRE h 500 FIELDS \(fields) \(names.joined(separator: " "))
             EXISTS h | HLEN h -> :1 :\(fields)
             """, in: cluster)
-        // Then the node has forgotten that it wanted to look at the hash.
         if !then.hasPrefix("wait") {
             try cluster.kill(0)
             try cluster.start(0)
@@ -81,14 +80,20 @@ struct KeyTests {
         try converse("wait 3000\n" + then, in: cluster)
     }
 
-    @Test func aHashLeavesTheListingsWhenItIsReadAfterARestart() throws {
-        let cluster = try RedisCluster()
-        try converse(
-            "HSET h f v g w | HPEXPIRE h 500 FIELDS 1 f | HEXPIRE h 2 FIELDS 1 g\nwait 600\nHKEYS h -> *1 $1 g",
-            in: cluster)
-        try cluster.kill(0)
-        try cluster.start(0)
-        try converse("wait 5000\nEXISTS h -> :0\nwait 300\nDBSIZE -> :0", in: cluster)
+    @Test(arguments: [1, 3], [1, 400]) func aHashLeavesTheListingsAfterARestart(nodes: Int, fields: Int) throws {
+        let cluster = try RedisCluster(nodes: nodes)
+        let names = (0..<fields).map { "field\($0)" }
+        for key in ["gone", "later", "kept"] {
+            try converse(
+                """
+                HSET \(key) \(names.joined(separator: " v ")) v | EXPIRE \(key) 1000
+                HEXPIRE \(key) \(key == "later" ? 60 : 2) FIELDS \(fields) \(names.joined(separator: " "))
+                """, in: cluster)
+        }
+        try converse("HPERSIST kept FIELDS 1 field0", in: cluster)
+        for node in 0..<nodes { try cluster.kill(node) }
+        for node in 0..<nodes { try cluster.start(node) }
+        try converse("wait 20000\nDBSIZE -> :2\nwait 45000\nKEYS * | DBSIZE -> *1 $4 kept :1", in: cluster)
     }
 
     /// As a node whose clock is far behind is shown a deleted key, and any node a list that two sides have emptied between them.

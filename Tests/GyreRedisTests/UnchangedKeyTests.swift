@@ -1,5 +1,6 @@
 import GyreBase
 import GyreCausality
+import GyreData
 import GyreMessages
 import GyreSimulator
 import NIOCore
@@ -75,6 +76,20 @@ struct UnchangedKeyTests {
         try #require(!reader.isAnswered)
         try cluster.wait(.seconds(2)) { reader.isAnswered }
         #expect(reader.take() == lines[3])
+    }
+
+    @Test(arguments: [false, true]) func aSlowReadOfAPageReportsNoOutdatedExpiry(isJournal: Bool) throws {
+        let cluster = try RedisCluster.strict(nodes: 3)
+        try converse(
+            "HSET k f 1 g \(isJournal ? Self.longValue : "2")\nHPEXPIRE k 300 FIELDS 1 f\nwait 20", in: cluster)
+        for node in [1, 2] { cluster.delayMessages(from: node, to: 0, for: .milliseconds(450)) }
+        var count: Int?
+        cluster.readPage(of: try name("k"), at: 0) { result in
+            count = (try? result.get()).flatMap { page in page.collection?.count(at: page.now) }
+        }
+        try converse("wait 50\nHPERSIST k FIELDS 1 f -> *1 :1", in: cluster, on: cluster.connect(1))
+        try cluster.wait(.seconds(2)) { count != nil }
+        #expect(count == 2)
     }
 
     @Test(arguments: ["PING", "SADD admins ann"])

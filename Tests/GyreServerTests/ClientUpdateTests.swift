@@ -168,6 +168,38 @@ extension GyreClient {
         }
     }
 
+    @Test(arguments: buckets) func aPermanentKeyDoesNotGetTheDefaultTTL(bucket: String) async throws {
+        try await self.withNode { client in
+            try await client.add("apples", to: bucket)
+            try await client.setBucket(bucket, [.timeToLive(.seconds(600))])
+            try await client.add("pears", to: bucket)
+            #expect(try await client.get(bucket: bucket, key: "k").siblings.map(\.expiryMilliseconds) == [nil])
+            try await client.delete(bucket: bucket, key: "k")
+            try await client.add("plums", to: bucket)
+            #expect(try await client.get(bucket: bucket, key: "k").siblings.first?.expiryMilliseconds != nil)
+        }
+    }
+
+    /// A field that expires during the read may have received a new TTL meanwhile.
+    @Test func theFeedJudgesFieldsByTheStartOfItsRead() async throws {
+        try await self.withNode { client in
+            let name = try ObjectName(bucket: ByteBuffer(string: "strict"), key: ByteBuffer(string: "k"))
+            let expiry: UInt64 = 1 << 50
+            let edit = MemberEdit.put(field: ByteBuffer(string: "f"), value: ByteBuffer(string: "v"), expiry: expiry)
+            _ = try await client.call(
+                .admin(.operate(KeyOperationRequest(.change(CollectionChange(edits: [edit])), on: name))))
+            let ask: FeedAsk = { request throws(GyreError) in
+                let response = try await client.call(request)
+                try? await Task.sleep(for: .milliseconds(50))
+                return response
+            }
+            let clock: FeedClock = { _ throws(GyreError) in WallTime(milliseconds: expiry + 10) }
+            let change = try await KeyChange(
+                reading: FeedName(name: name, reads: 1), isKeyOnly: false, ask: ask, clock: clock)
+            #expect(change.collection?.texts == ["f"])
+        }
+    }
+
     @Test func mergedSiblingsLiveAsLongAsTheLongestLivedOne() async throws {
         try await self.withNode { client in
             for seconds in [7_200, 600] {

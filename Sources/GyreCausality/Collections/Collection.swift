@@ -49,6 +49,8 @@ package struct Collection: Equatable, Sendable {
     package private(set) var bytes = 0
     /// The number of members that have an expiry.
     private var ending = 0
+    /// No member expires later than this. Removing a member or shortening its TTL does not lower it.
+    private(set) var latestEnd: UInt64 = 0
     /// The index by score. It is built for a sorted set that is cached, or that is read after a change.
     private var ranks: Ranking?
     /// The index by hash. It is built by the first paged scan.
@@ -290,6 +292,9 @@ package struct Collection: Equatable, Sendable {
     /// Whether any member has an expiry, past or future.
     package var hasExpiringMembers: Bool { self.ending > 0 }
 
+    /// Whether there are members, and each of them has an expiry.
+    var hasOnlyExpiringMembers: Bool { self.ending > 0 && self.ending == self.size }
+
     /// Removes the members that have expired by `moment`.
     package mutating func removeEnded(by moment: UInt64) {
         guard self.ending > 0 else { return }
@@ -346,6 +351,7 @@ package struct Collection: Equatable, Sendable {
         self.size += (member == nil ? 0 : 1) - (old == nil ? 0 : 1)
         self.bytes += (member?.bytes ?? 0) - (old?.bytes ?? 0)
         self.ending += (member?.end == nil ? 0 : 1) - (old?.end == nil ? 0 : 1)
+        if let end = member?.end { self.latestEnd = max(self.latestEnd, end) }
     }
 
     private mutating func replaceAll(with members: [Member]) { self.replaceTree(with: RankedTree(members)) }
@@ -355,13 +361,18 @@ package struct Collection: Equatable, Sendable {
         self.size = tree.count
         (self.changes, self.unsettled, self.isShifted, self.ranks, self.hashes) = (nil, [], false, nil, nil)
         var (bytes, ending, hasNumber, sums) = (0, 0, false, SegmentSums())
+        var latestEnd: UInt64 = 0
         self.tree.visit { member in
             bytes += member.pointee.bytes
-            if member.pointee.end != nil { ending += 1 }
+            if let end = member.pointee.end {
+                ending += 1
+                latestEnd = max(latestEnd, end)
+            }
             if member.pointee.hasNumber { hasNumber = true }
             if self.kind == .list, member.pointee.key.readableBytes == Segment.keyBytes { sums.add(member.pointee) }
         }
         (self.bytes, self.ending, self.hadNumber, self.sums) = (bytes, ending, hasNumber, sums)
+        self.latestEnd = latestEnd
     }
 
     /// Applies the changes of a write that had seen this whole collection. `dot` is nil for the write in progress.

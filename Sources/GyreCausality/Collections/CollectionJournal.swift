@@ -108,7 +108,7 @@ extension Siblings {
                 reader.readableBytes == 0 && !version.isLargeJournal
                 && first?.bytes.readableBytesView.first != Collection.formWithHidden
             let value = isPlain ? first?.bytes : Collection(version, isStored: false)?.encoded
-            return version.with(metadata: version.metadata.with([]), value: value ?? version.value)
+            return version.with(metadata: version.metadata.keepingFieldsEnd, value: value ?? version.value)
         }
         return self.with(versions: versions)
     }

@@ -72,6 +72,7 @@ extension Heads {
         if let addition { controls.append((.addition, addition)) }
         if let appends { controls.append((.appends, appends)) }
         if let trim { controls.append((.trim, trim)) }
+        if let fieldsEnd = metadata.control(.fieldsEnd) { controls.append((.fieldsEnd, fieldsEnd)) }
         controls.append((.intent, intent.encoded))
         metadata = metadata.with(controls)
     }
@@ -113,7 +114,7 @@ extension Heads {
         }
         guard let members = Collection(shown) else { return nil }
         intent.set(.hasNumbers, if: members.hasNumbers)
-        return (shown.metadata.with([]).intending(intent), members.encoded)
+        return (shown.metadata.with([]).noting(fieldsOf: members).intending(intent), members.encoded)
     }
 }
 

@@ -79,9 +79,8 @@ struct BrowserRoutes: Sendable {
         let from = try query.integer("from", in: 0...Int(Int32.max)) ?? 0
         let get = GetRequest(name: name, reads: try query.size("r"))
         let page = try await self.page(get, positions: from..<from + KeyDocument.membersMax)
-        let now = self.buckets.objects.local.clusterTime
         let document = KeyDocument(
-            name: name, siblings: page.siblings, from: from, now: now.milliseconds, collection: page.collection,
+            name: name, siblings: page.siblings, from: from, now: page.now, collection: page.collection,
             longListElements: page.elements, string: page.string)
         return Answer(confidential: try document.json)
     }

@@ -46,6 +46,17 @@ struct ExpiryIndex {
         if let record, let new { self.put(name, new, record.digest, in: &batch) }
     }
 
+    /// Like `replace`, for the additional entry of a hash in which all fields expire.
+    mutating func replaceFields(
+        _ name: ObjectName, _ stored: StoredRecord, with record: ObjectRecord?, in batch: inout WriteBatch
+    ) {
+        let new = record.flatMap { Ending(ofFieldsIn: $0) }
+        if case .present(let old) = stored, let before = Ending(ofFieldsIn: old), before != new {
+            self.remove(name, before, in: &batch)
+        }
+        if let record, let new { self.put(name, new, record.digest, in: &batch) }
+    }
+
     /// Adds the entry for `name` and `ending`.
     mutating func put(_ name: ObjectName, _ ending: Ending, _ digest: RecordDigest, in batch: inout WriteBatch) {
         if ending != .deleted { self.earliestAdded = min(self.earliestAdded ?? ending, ending) }
@@ -193,8 +204,9 @@ extension CommitWriter {
             if Siblings.hideNumbers(record.body) {
                 ending.append(ExpiryIndex.Entry(name: name, ending: .deleted, digest: record.digest))
             }
-            guard let when = Ending(of: record) else { return }
-            ending.append(ExpiryIndex.Entry(name: name, ending: when, digest: record.digest))
+            for case let when? in [Ending(of: record), Ending(ofFieldsIn: record)] {
+                ending.append(ExpiryIndex.Entry(name: name, ending: when, digest: record.digest))
+            }
         }
         guard let outcome else { return self.postpone() }
         guard case .listed(let page) = outcome else { return outcome }

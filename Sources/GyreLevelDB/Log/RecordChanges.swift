@@ -82,6 +82,7 @@ extension CommitWriter {
             if ExpiryIndex.concerns(current, record) {
                 self.endings.replace(place.name, current, with: record, in: &self.batch)
             }
+            self.endings.replaceFields(place.name, current, with: record, in: &self.batch)
             self.recount?.onChange(of: place.name, current, to: record)
         }
         try self.release(place, current)
@@ -184,6 +185,7 @@ extension CommitWriter {
         self.counts.remove(current)
         try self.release(place, current)
         self.endings.replace(name, current, with: nil, in: &self.batch)
+        self.endings.replaceFields(name, current, with: nil, in: &self.batch)
         self.recount?.onChange(of: name, current, to: nil)
         self.treeLog?.noteRemoval(of: name, current)
         place.setKey(&self.keyScratch)

@@ -19,6 +19,7 @@ struct ExpiryScan {
     /// While the clock is not trusted, only values that were written since this time are removed.
     var trustedSince: WallTime?
     var requestsInFlight = 0
+    var hashes = ExpiredHashes()
 }
 
 /// Removal of expired values. Each leaves a tombstone or a retired version, which `TombstoneCollector` collects later.
@@ -29,6 +30,7 @@ struct ExpiryScan {
 extension Node {
     /// Requests the next page of objects with expired values, earliest expiry first, if a scan is due.
     mutating func collectExpired() {
+        self.findExpiredHashes()
         guard self.expiry.requestsInFlight == 0, self.now.instant >= self.expiry.nextAt else { return }
         self.noteClockWatch()
         let moment = self.collectedBefore(self.now)
@@ -60,6 +62,7 @@ extension Node {
         case .expired: self.onExpiredListed(outcome)
         case .collect(let name): self.onExpiredCollected(name, outcome)
         case .notice: self.onNoticesListed(outcome)
+        case .hashes: self.onExpiredHashesListed(outcome)
         }
     }
 

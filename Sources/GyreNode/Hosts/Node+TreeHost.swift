@@ -47,6 +47,7 @@ extension Node {
     mutating func noteChange(_ change: RecordChange?, of name: ObjectName) {
         guard let change else { return }
         if self.notices.reportsStored, change.effect != .ballotOnly { self.reportStored(change, of: name) }
+        if let ending = change.fieldsEnding { self.expiry.hashes.expectEntries(from: EndingPlace(ending)) }
         self.checkpoints.noteChange(of: name)
         guard self.options.trees.isOn else { return }
         // The write may have refilled a partition that this leaving node had found empty, so restart that check.
@@ -69,6 +70,7 @@ extension Node {
     mutating func recoverTrees(_ recovered: RecoveredState) {
         let trees = self.trees
         trees.recover(recovered, &self)
+        if recovered.holdsObjects { self.expiry.hashes.expectEntries(from: ExpiredHashes.first) }
         let isEmpty = !recovered.holdsObjects && !recovered.gaps.hasGaps
         if isEmpty || recovered.trees.beginsEmpty {
             for partition in 0..<self.options.partitionCount { self.usage.table.set(partition) }

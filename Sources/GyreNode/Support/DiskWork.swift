@@ -124,6 +124,8 @@ enum ExpiryWork {
     case collect(ObjectName)
     /// Listing the keys that have expired, in order to notify clients.
     case notice
+    /// Listing the hashes whose fields have all expired.
+    case hashes
 }
 
 /// The storage requests for bucket properties.

@@ -1,7 +1,7 @@
 package import GyreBase
 import GyreCausality
 import GyreMessages
-import NIOCore
+package import NIOCore
 
 /// Decides what a node may do with the cluster time, depending on how many clocks confirm it
 /// (docs/internals/causality.md).
@@ -52,10 +52,15 @@ extension Node {
         return true
     }
 
+    /// The default TTL of a bucket, in milliseconds.
+    package mutating func defaultTTL(in bucket: ByteBuffer) -> UInt64? {
+        self.buckets.table.properties(of: bucket)?.timeToLiveMilliseconds
+    }
+
     /// Whether the value that a write stores expires, by its own TTL or by that of its bucket.
     mutating func setsExpiry(_ write: WriteRequest) -> Bool {
         guard case .put(let put) = write, !put.metadata.isEnding else { return false }
-        let standard = self.buckets.table.properties(of: put.name.bucket)?.timeToLiveMilliseconds
+        let standard = self.defaultTTL(in: put.name.bucket)
         return (put.timeToLiveMilliseconds ?? standard ?? PutRequest.forever) != PutRequest.forever
     }
 

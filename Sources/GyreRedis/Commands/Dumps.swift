@@ -65,9 +65,6 @@ enum Dumps {
             try transaction.key.change(members.kind) { $0 = members }
             if expiry != nil, transaction.key.exists { transaction.key.expire(at: expiry) }
         }
-        if let last = value.fieldExpiries(after: now).max() {
-            transaction.fieldExpiries.append((transaction.key.name, last))
-        }
         transaction.notify(.generic, "restore")
         return .ok
     }

@@ -142,7 +142,6 @@ enum Hashes {
                 return .integer(isPast ? 2 : 1)
             }
         }
-        if replies.contains(.integer(1)) { transaction.fieldExpiries.append((transaction.key.name, expiry)) }
         transaction.notify(.hash, isPast ? "hdel" : "hexpire", isRemoval: true)
         return .array(replies)
     }

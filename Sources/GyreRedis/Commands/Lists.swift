@@ -164,14 +164,15 @@ enum Lists {
                 let values = try Self.peek(1, atHead: fromHead, key: 0, in: &transaction).values
                 try room.require(for: values, in: transaction[1].list())
             }
+            let isRotation = transaction[0].name == transaction[1].name
             let expiry = transaction[1].expiry
             let moved = try Self.pop(1, atHead: fromHead, key: 0, in: &transaction)
             try Self.add([], toHead ? "lpush" : "rpush", key: 1, in: &transaction) { list, _, mark in
                 list.push(moved, isFront: toHead, mark: mark)
                 return true
             }
-            // Rotating a list of one element empties it briefly, which clears its expiry.
-            if transaction[1].expiry != expiry { transaction[1].expire(at: expiry) }
+            // Rotating a list of one element empties it briefly, which resets its expiry.
+            if isRotation, transaction[1].expiry != expiry { transaction[1].expire(at: expiry) }
             return .value(moved.first)
         }
     }

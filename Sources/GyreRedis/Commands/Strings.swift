@@ -89,7 +89,7 @@ enum Strings {
                 throw try arguments.double(2).isFinite ? ReplyError.notFloat : Fraction.notFinite
             }
             let sum = try number.text(adding: change)
-            try transaction.key.put(sum, expiry: transaction.key.expiry)
+            try transaction.key.putKeepingTTL(sum)
             transaction.notify(.string, "incrbyfloat")
             return .bulk(sum)
         },
@@ -117,7 +117,7 @@ enum Strings {
         guard transaction.key.exists ? !options.onlyIfNew : !options.onlyIfThere else { return old ?? .null }
         if let expected = options.expected, try !transaction.key.hasValue(expected) { return old ?? .null }
         if options.keepsTTL {
-            try transaction.key.put(arguments[2], expiry: transaction.key.expiry)
+            try transaction.key.putKeepingTTL(arguments[2])
             transaction.notify(.string, "set")
         } else {
             try transaction.store(arguments[2], expiry: options.expiry)

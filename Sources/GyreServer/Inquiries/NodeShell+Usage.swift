@@ -24,6 +24,10 @@ extension NodeShell {
         self.withNode { $0.collectionLimits(in: bucket) }
     }
 
+    func defaultTTL(in bucket: ByteBuffer) -> UInt64? { self.withNode { $0.defaultTTL(in: bucket) } }
+
+    func takeExpiredHashes() -> [ObjectName] { self.withNode { $0.takeExpiredHashes() } }
+
     /// Updates the bucket gauges, and watches the collections that may be near their limit. Call this once a second.
     func sampleUsage() {
         if self.now.instant >= self.usage.gauges.dueAt {

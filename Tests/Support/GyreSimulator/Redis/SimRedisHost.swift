@@ -143,6 +143,10 @@ final class SimRedisHost: RedisHost {
         self.machine.incarnation?.node.collectionLimits(in: bucket) ?? .ordinary
     }
 
+    func defaultTTL(in bucket: ByteBuffer) -> UInt64? { self.machine.incarnation?.node.defaultTTL(in: bucket) }
+
+    func takeExpiredHashes() -> [ObjectName] { self.machine.incarnation?.node.takeExpiredHashes() ?? [] }
+
     func usesBallots(in bucket: ByteBuffer) -> Bool {
         // For the injected bug `readWithoutProbe`, claim that the bucket uses no ballots. The executor then validates
         // multi-key reads with a probe, which the bug skips.
