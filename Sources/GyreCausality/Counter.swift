@@ -248,7 +248,8 @@ package struct Counter: Hashable, Sendable {
             // A collection needs no tally field, because its members carry their own counters. Only this coordinator's
             // increments in concurrent siblings must be added.
             guard isEnd else {
-                return Collection.stored(version.withoutControls, beside: siblings.versions.filter { !covered($0) })
+                let plain = version.with(metadata: version.metadata.keepingFieldsEnd, value: version.value)
+                return Collection.stored(plain, beside: siblings.versions.filter { !covered($0) })
             }
             return Version(
                 dot: version.dot, time: version.time, expiry: Self.endDate(version.time),

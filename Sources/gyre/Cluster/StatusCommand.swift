@@ -64,7 +64,8 @@ struct StatusCommand: AsyncParsableCommand {
 
     private func look(_ client: GyreClient) async throws -> StatusSummary {
         do throws(GyreError) {
-            var summary = try await StatusSummary.gather(client, timeout: self.cluster.timeout.duration / 2)
+            var summary = try await StatusSummary.gather(
+                client, timeout: self.cluster.timeout.duration / 2, namesKeys: true)
             summary.ignoresBackups = self.ignoreBackups
             return summary
         } catch {

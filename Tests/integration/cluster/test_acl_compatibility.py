@@ -34,7 +34,7 @@ def test_a_repeated_password_does_not_replace_another(cluster):
 
 @pytest.mark.parametrize("is_concurrent", [False, True])
 def test_commands_can_be_sent_to_every_node(cluster, is_concurrent):
-    nodes = cluster(3, partitions=8, resp_cluster="on")
+    nodes = cluster(3, partitions=8, resp_cluster="redirect")
     clients = [node.client() for node in nodes]
 
     def broadcast(*words):

@@ -174,7 +174,7 @@ def test_each_key_is_listed_counted_and_announced_once(cluster):
 
 
 def test_the_mode_without_redirections_is_refused(tmp_path):
-    result = gyre("serve", "--check", "--data", tmp_path, "--resp", "127.0.0.1:0", "--resp-cluster", "on", code=64)
+    result = gyre("serve", "--check", "--name", "n1", "--data", tmp_path, "--resp", "127.0.0.1:0", "--resp-cluster", "on", code=64)
     assert "--resp-cluster must be redirect (with hash tags" in result.stderr
 
 
