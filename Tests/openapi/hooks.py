@@ -26,6 +26,7 @@ VALID_REFUSALS = [
     "sync_on_write cannot be guaranteed",
     "unknown repair ID",
     "not started by any node",
+    "has keys, and conflicts=",
     # JSON Schema cannot express these rules: checksums, lengths in bytes, ranges of durations, and relations between fields.
     "causal context",
     "invalid feed token",
@@ -33,8 +34,12 @@ VALID_REFUSALS = [
     "must be shorter than 1024 bytes, and its names must not contain a zero byte",
     "contradict each other",
     "contains no changes",
-    r"(?s)_(set|map)' does not match the type",  # It contains no changes either.
-    r"must set 1 to \d+ properties",  # It has only properties that are ignored.
+    "are stored in the same hash field",
+    "must set at least one property",  # It has only properties that are read-only.
+    r"props\.(name|strict|strict_reason) (must be|is read-only)",
+    "contradicts strict mode",
+    # Two routes have two forms, and each refuses the parameters of the other.
+    r"does not support the query parameter '(bucket|primaries|props|prefix|encoding)'",
     "invalid ttl=",
 ]
 
@@ -53,7 +58,7 @@ def before_call(context, case, kwargs):
     properties = case.body.get("props") if isinstance(case.body, dict) else None
     if isinstance(properties, dict) and properties.get("n_val") == 1 and properties["n_val"] is not True:
         properties["n_val"] = 3
-    if "/keys" not in case.path and "/datatypes" not in case.path and "/counters" not in case.path and "/riak/" not in case.path:
+    if not case.path.startswith(("/buckets", "/riak", "/types")) or case.path == "/types/{type}/props":
         return
     query = case.query
     # Each type gets its own buckets. Otherwise most requests would only find a value of the wrong type.
@@ -110,13 +115,6 @@ def filter_failure(context, failure, case, response):
     # DELETE cancels a repair, whose progress remains readable.
     if kind == "UseAfterFree":
         return case.path != "/v1/repair/{id}"
-    # These routes have two forms, and each ignores the parameters of the other.
-    if kind == "AcceptedNegativeData" and case.method == "GET":
-        if case.path == "/riak/{bucket}":
-            return "keys" in response.json()
-        if case.path == "/v1/ring":
-            ignored = "primaries" if "owners" in response.json() else "bucket"
-            return ignored not in case.query
     return True
 
 
