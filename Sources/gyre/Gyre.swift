@@ -34,7 +34,8 @@ struct Gyre: AsyncParsableCommand {
               1   The key was not found, a check such as 'status --check' or
                   'put --if-absent' failed, or an import or restore left out keys.
               2   The quorum was not met, a timeout expired, the node was overloaded,
-                  the connection was lost, or a repair, backup or count was incomplete.
+                  the connection was lost, or a repair, backup, export or report was
+                  incomplete, or operations of a benchmark failed.
               3   The key has siblings (concurrent values), but one value was required.
               4   A backup with retention by age is complete, but old backups could not be deleted.
               64  An argument or setting is invalid or too large, or access was denied.
