@@ -58,7 +58,7 @@ package final class HTTPListener: Service, Sendable {
         let routes = HTTPRoutes(
             objects: ObjectRoutes(local: local, limits: limits), server: server, client: client,
             internalClient: internalClient, board: board,
-            exporter: exporter, gate: gate, limits: limits, hosts: hosts, log: log)
+            exporter: exporter, gate: gate, limits: limits, hosts: hosts)
         do {
             return try await HTTPListener(address, limits, routes, gate, [client, internalClient], server.tls, log)
         } catch {

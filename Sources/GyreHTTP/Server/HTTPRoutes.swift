@@ -7,7 +7,6 @@ import GyreReports
 import GyreServer
 import HTTPTypes
 import HummingbirdCore
-import Logging
 import NIOCore
 import NIOHTTP1
 
@@ -25,16 +24,14 @@ struct HTTPRoutes: Sendable {
     let memory: MemoryBudget
     private let trace: RequestTrace
     private let hosts: HostNames
-    private let log: Logger
     /// One response counter for each status class, from 2xx to 5xx.
     private let classes: [Counter]
 
     init(
         objects: ObjectRoutes, server: GyreServer, client: GyreClient, internalClient: GyreClient, board: StatsSnapshot,
-        exporter: PrometheusExporter?, gate: ConnectionGate, limits: HTTPLimits, hosts: HostNames, log: Logger
+        exporter: PrometheusExporter?, gate: ConnectionGate, limits: HTTPLimits, hosts: HostNames
     ) {
         self.hosts = hosts
-        self.log = log
         self.objects = objects
         self.buckets = BucketRoutes(objects: objects)
         self.admin = AdminRoutes(
@@ -217,7 +214,7 @@ struct HTTPRoutes: Sendable {
             let host = HostNames.host(in: authority)
         else { throw .badRequest("the request must have exactly one valid Host header, such as localhost:7401") }
         guard let address = channel.localAddress?.ipAddress, HostNames.isLoopback(address),
-            !self.hosts.answers(to: host, self.log)
+            !self.hosts.answers(to: host)
         else { return }
         throw Refusal(
             .misdirectedRequest, "misdirected",

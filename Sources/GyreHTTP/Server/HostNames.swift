@@ -1,4 +1,3 @@
-import Logging
 import NIOCore
 
 /// The host names that clients may use to reach a node over loopback.
@@ -13,7 +12,7 @@ package struct HostNames: Sendable {
     package init(allowed: [String] = []) { self.allowed = Set(allowed.map { $0.lowercased() }) }
 
     /// Whether to serve a request for `host` that arrived over loopback.
-    func answers(to host: String, _: Logger) -> Bool {
+    func answers(to host: String) -> Bool {
         Self.isLoopback(host) || self.allowed.contains(host) || self.allowed.contains("*")
     }
 

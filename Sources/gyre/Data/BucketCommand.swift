@@ -168,11 +168,12 @@ struct BucketCommand: AsyncParsableCommand {
         )
 
         @Argument(help: "Name of the bucket.") var bucket: String
+        @OptionGroup var clear: ClearOptions
         @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {
             try await self.cluster.withClient { client in
-                try await clearBucket(client, self.bucket, json: self.cluster.json)
+                try await self.clear.run(client, self.bucket, json: self.cluster.json)
             }
         }
     }

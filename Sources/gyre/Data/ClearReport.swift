@@ -36,7 +36,7 @@ private func countKeys(_ client: GyreClient, _ bucket: String, prefix: String?, 
 }
 
 /// Deletes the keys of a bucket, shows the progress on a terminal, and prints a summary.
-func clearBucket(_ client: GyreClient, _ bucket: String, prefix: String? = nil, json: Bool) async throws {
+private func clearBucket(_ client: GyreClient, _ bucket: String, prefix: String? = nil, json: Bool) async throws {
     let meter = ClearMeter(isQuiet: json)
     defer { meter.end() }
     let start = ContinuousClock.now

@@ -114,10 +114,9 @@ def test_a_plain_read_of_a_collection_names_the_route_that_reads_it(node, comman
     assert advised.status == 200 and advised.headers["Content-Type"] == "application/json"
 
 
-def test_a_set_without_members_is_not_found(node):
-    for change in ("add", "remove"):
-        assert send(node, "POST", "/types/sets/buckets/c/datatypes/emptied", {change: "a"}).status == 204
-    assert send(node, "GET", "/buckets/c/keys/emptied").status == 404
+def test_a_hash_whose_fields_have_expired_is_not_found(node):
+    assert node.client().pipeline([("HSET", "brief", "f", "v"), ("HPEXPIRE", "brief", 100, "FIELDS", 1, "f")]) == [1, [1]]
+    until(lambda: send(node, "GET", "/buckets/redis/keys/brief").status == 404, "the key is not found")
 
 
 def test_the_property_strict_is_applied(node):
