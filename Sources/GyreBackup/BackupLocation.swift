@@ -54,18 +54,17 @@ package struct BackupLocation: Sendable {
     }
 
     /// The URL of the S3 service, which tells apart two stores that have the same bucket. Nil for a directory, or if the
-    /// variable that names it is invalid.
+    /// setting that names it is invalid, which `open` reports.
     var endpoint: String? {
-        guard self.isS3, let name = try? S3Settings.endpointName(environment: ProcessInfo.processInfo.environment)
-        else {
-            return nil
-        }
-        return BackupNotice.printable(name, bytesMax: BackupNotice.endpointBytesMax)
+        guard self.isS3, case .success(let name) = Self.configuredEndpoint else { return nil }
+        return BackupNotice.printable(name ?? S3Settings.amazonName, bytesMax: BackupNotice.endpointBytesMax)
     }
 
-    /// Whether an environment variable names the endpoint.
-    var hasExplicitEndpoint: Bool {
-        S3Settings.endpointVariables.contains { ProcessInfo.processInfo.environment[$0]?.isEmpty == false }
+    /// Whether a variable or the profile names an endpoint, even an invalid one.
+    var hasExplicitEndpoint: Bool { if case .success(nil) = Self.configuredEndpoint { false } else { true } }
+
+    private static var configuredEndpoint: Result<String?, any Error> {
+        Result { try S3Settings.endpointName(environment: ProcessInfo.processInfo.environment) }
     }
 
     static func absolute(_ path: String) -> String {

@@ -34,7 +34,7 @@ struct Endpoint: Equatable, Sendable, CustomStringConvertible {
         return nil
     }
 
-    /// Parses the value of the environment variable `name`. An error never repeats the value, which may contain a password.
+    /// Parses the value of the setting `name`. An error never repeats the value, which may contain a password.
     static func parse(_ text: String, name: String) throws(S3Error) -> Endpoint {
         guard !text.utf8.contains(UInt8(ascii: "@")) else {
             throw S3Error.settings(

@@ -18,6 +18,7 @@ package final class S3Client: Sendable {
     package init(bucket: String, settings: S3Settings) throws(S3Error) {
         try S3Location.check(bucket: bucket)
         let address = settings.address(ofBucket: bucket)
+        try settings.proxy.requireDirectAccess(to: address)
         let connections = try ConnectionPool(
             address: address, caBundlePath: settings.caBundlePath, connectTimeout: settings.connectTimeout,
             stallTimeout: settings.stallTimeout)

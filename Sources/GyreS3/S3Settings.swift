@@ -1,11 +1,11 @@
 import NIOCore
 
-/// The endpoint, the region and the credentials, from the standard `AWS_…` environment variables.
+/// The endpoint, the region and the credentials, from the standard environment variables and the profile.
 package struct S3Settings: Sendable {
     static let attemptsDefault = 6
     static let attemptsMax = 100
-    /// The variables that name the endpoint, in order of precedence.
-    package static let endpointVariables = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]
+    /// The name of Amazon S3 in all regions, because its bucket names are unique across them.
+    package static let amazonName = "https://s3.amazonaws.com"
     private static let regionDefault = "us-east-1"
     private static let kmsKeyBytesMax = 2_048
 
@@ -19,6 +19,9 @@ package struct S3Settings: Sendable {
     let caBundlePath: String?
     /// The maximum number of attempts for a request, including the first.
     let attempts: Int
+    let proxy: ProxySettings
+    /// Whether the bucket is part of the host name instead of the path, if its name allows that.
+    private let prefersVirtualHosts: Bool
 
     var connectTimeout = TimeAmount.seconds(10)
     /// An attempt fails after this long without progress. There is no limit on its total duration.
@@ -30,43 +33,40 @@ package struct S3Settings: Sendable {
     var listingPagesMax = 10_000
 
     /// An empty variable counts as unset. An error names the variable, but never repeats its value.
-    /// It may read the files of a profile, but opens no connection.
+    /// It reads the files of a profile, but opens no connection.
     package init(environment: [String: String], options: S3Options = S3Options()) throws(S3Error) {
-        let variables = environment.filter { !$0.value.isEmpty }
-        let chosenRegion = try Self.parseRegion(variables)
+        let configuration = try AWSConfiguration(environment: environment)
+        self.region = try Self.parseRegion(configuration)
         let source = try CredentialChain.choose(
-            variables, region: chosenRegion ?? Self.regionDefault, usesInstanceRole: options.usesInstanceRole)
-        if chosenRegion == nil, let profile = source as? Profile, let region = profile.region {
-            try Self.check(region: region, name: "the region of \(profile.name)")
-            self.region = region
-        } else {
-            self.region = chosenRegion ?? Self.regionDefault
-        }
+            configuration, region: self.region, usesInstanceRole: options.usesInstanceRole)
         if let key = options.kmsKey { try Self.check(kmsKey: key) }
         self.credentials = CredentialCache(source: source)
         self.kmsKey = options.kmsKey
-        self.customEndpoint = try Endpoint.parse(firstOf: Self.endpointVariables, in: variables)
-        self.caBundlePath = variables["AWS_CA_BUNDLE"]
-        self.attempts = try Self.parseAttempts(variables)
+        self.customEndpoint = try configuration.endpoint(of: "s3")
+        self.caBundlePath = configuration.caBundlePath
+        self.attempts = try Self.parseAttempts(configuration)
+        self.proxy = ProxySettings(configuration.variables)
+        self.prefersVirtualHosts = try Self.parseAddressing(configuration) ?? (self.customEndpoint == nil)
     }
 
     /// The URL of the service, without a bucket. It contains no secrets.
     package var endpoint: String { (self.customEndpoint ?? Endpoint.amazon(region: self.region)).description }
 
-    /// The normalized URL of the service. Amazon S3 has one name, because its bucket names are unique across regions.
-    package static func endpointName(environment: [String: String]) throws(S3Error) -> String {
-        let endpoint = try Endpoint.parse(firstOf: self.endpointVariables, in: environment.filter { !$0.value.isEmpty })
-        guard let endpoint, !endpoint.isAmazon else { return "https://s3.amazonaws.com" }
-        return endpoint.description
+    /// The normalized URL of the service, or nil if none is configured.
+    package static func endpointName(environment: [String: String]) throws(S3Error) -> String? {
+        try AWSConfiguration(environment: environment).endpoint(of: "s3").map {
+            $0.isAmazon ? self.amazonName : $0.description
+        }
     }
 
-    /// The endpoint for `bucket`. Amazon S3 uses virtual-hosted addressing where possible, and other stores use
-    /// path-style addressing.
+    /// The endpoint for `bucket`. By default, Amazon S3 uses virtual-hosted addressing where possible, and other stores
+    /// use path-style addressing.
     func address(ofBucket bucket: String) -> Endpoint {
         var address = self.customEndpoint ?? Endpoint.amazon(region: self.region)
         // Amazon's wildcard certificate covers a single DNS label, so a name with dots cannot be part of the host.
         let isLabel = bucket.utf8.count <= 63 && bucket.isAlphanumeric(or: "-") && bucket == bucket.lowercased()
-        if self.customEndpoint == nil, isLabel {
+        let isIPAddress = (try? SocketAddress(ipAddress: address.host, port: 0)) != nil
+        if self.prefersVirtualHosts, isLabel, !isIPAddress {
             address.host = "\(bucket).\(address.host)"
         } else {
             address.path += "/\(bucket)"
@@ -74,19 +74,23 @@ package struct S3Settings: Sendable {
         return address
     }
 
-    private static func parseRegion(_ variables: [String: String]) throws(S3Error) -> String? {
-        for name in ["AWS_REGION", "AWS_DEFAULT_REGION"] {
-            guard let region = variables[name] else { continue }
-            try self.check(region: region, name: name)
-            return region
+    private static func parseRegion(_ configuration: AWSConfiguration) throws(S3Error) -> String {
+        guard let region = configuration.setting("region", variables: ["AWS_REGION", "AWS_DEFAULT_REGION"]) else {
+            return self.regionDefault
         }
-        return nil
+        guard region.value.utf8.count <= 63, region.value.isAlphanumeric(or: "-_") else {
+            throw S3Error.settings("\(region.source) is not the name of a region, such as eu-west-1")
+        }
+        return region.value
     }
 
-    private static func check(region: String, name: String) throws(S3Error) {
-        guard region.utf8.count <= 63, region.isAlphanumeric(or: "-_") else {
-            throw S3Error.settings("\(name) is not the name of a region, such as eu-west-1")
+    /// Whether the profile asks for virtual-hosted addressing, or nil if it leaves the choice to Gyre.
+    private static func parseAddressing(_ configuration: AWSConfiguration) throws(S3Error) -> Bool? {
+        guard let style = configuration.setting("s3.addressing_style"), style.value != "auto" else { return nil }
+        guard style.value == "virtual" || style.value == "path" else {
+            throw S3Error.settings("\(style.source) must be auto, path or virtual")
         }
+        return style.value == "virtual"
     }
 
     private static func check(kmsKey: String) throws(S3Error) {
@@ -97,10 +101,12 @@ package struct S3Settings: Sendable {
         }
     }
 
-    private static func parseAttempts(_ variables: [String: String]) throws(S3Error) -> Int {
-        guard let text = variables["AWS_MAX_ATTEMPTS"] else { return self.attemptsDefault }
-        guard let attempts = Int(text), (1...self.attemptsMax).contains(attempts) else {
-            throw S3Error.settings("AWS_MAX_ATTEMPTS must be a number from 1 to \(self.attemptsMax)")
+    private static func parseAttempts(_ configuration: AWSConfiguration) throws(S3Error) -> Int {
+        guard let setting = configuration.setting("max_attempts", variables: ["AWS_MAX_ATTEMPTS"]) else {
+            return self.attemptsDefault
+        }
+        guard let attempts = Int(setting.value), (1...self.attemptsMax).contains(attempts) else {
+            throw S3Error.settings("\(setting.source) must be a number from 1 to \(self.attemptsMax)")
         }
         return attempts
     }

@@ -51,16 +51,17 @@ import Testing
     }
 
     @Test func aRelativeURICannotChangeTheHost() throws {
-        let error = try #require(failure { try ContainerRole(["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": ".invalid/"]) })
+        let configuration = try AWSConfiguration(environment: ["AWS_CONTAINER_CREDENTIALS_RELATIVE_URI": ".invalid/"])
+        let error = try #require(failure { try ContainerRole(configuration) })
         #expect(error.description.contains("must start with a slash"))
     }
 
     @Test func amazonHasOneEndpointName() throws {
-        func name(_ url: String) throws -> String {
+        func name(_ url: String) throws -> String? {
             try S3Settings.endpointName(environment: ["AWS_ENDPOINT_URL": url])
         }
-        #expect(try name("") == "https://s3.amazonaws.com")
-        #expect(try name("https://s3.eu-west-1.amazonaws.com") == name(""))
+        #expect(try name("") == nil)
+        #expect(try name("https://s3.eu-west-1.amazonaws.com") == "https://s3.amazonaws.com")
         #expect(try name("HTTP://Localhost:80/") == "http://localhost")
     }
 }

@@ -1,3 +1,4 @@
+import Foundation
 import NIOCore
 import Testing
 
@@ -68,6 +69,36 @@ import Testing
         #expect(try address("shop", ["AWS_REGION": "cn-north-1"]) == "https://shop.s3.cn-north-1.amazonaws.com.cn")
         #expect(try address("shop", ["AWS_ENDPOINT_URL": "HTTPS://Localhost:443/s3/"]) == "https://localhost/s3/shop")
         #expect(try address("shop", ["AWS_ENDPOINT_URL": "http://[::1]:3900"]) == "http://[::1]:3900/shop")
+    }
+
+    @Test(arguments: [
+        ("store.invalid", "", false), ("store.invalid", "*", true), ("store.invalid", "a.test, .INVALID", true),
+        ("store.invalid", "*.invalid", true), ("store.invalid", "ore.invalid", false),
+        ("store.invalid", "store.invalid:443", true), ("store.invalid", "store.invalid:80", false),
+        ("127.0.0.1", "127.0.0.0/9", true), ("127.128.0.1", "127.0.0.0/9", false), ("127.0.0.1", "::/0", false),
+        ("[::1]", "::1", true), ("[::1]", "[::1]:443", true), ("[::1]", "::/127", true), ("[::1]", "::/999", false),
+    ])
+    func aProxyAppliesUnlessTheHostIsExcepted(host: String, exceptions: String, isDirect: Bool) throws {
+        let endpoint = try Endpoint.parse("https://\(host)", name: "URL")
+        let proxy = ProxySettings(["https_proxy": "http://127.0.0.1:1", "NO_PROXY": exceptions])
+        #expect((failure { try proxy.requireDirectAccess(to: endpoint) } == nil) == isDirect)
+    }
+
+    @Test func theProfileSelectsTheAddress() throws {
+        let file = FileManager.default.temporaryDirectory.appendingPathComponent("gyre-\(UUID())").path
+        defer { try? FileManager.default.removeItem(atPath: file) }
+        func address(_ settings: String) throws -> String {
+            try "[default]\n\(settings)".write(toFile: file, atomically: false, encoding: .utf8)
+            return try Example.settings(["AWS_CONFIG_FILE": file]).address(ofBucket: "shop").description
+        }
+        let custom = "endpoint_url = https://store.invalid\n"
+        #expect(try address(custom) == "https://store.invalid/shop")
+        #expect(try address(custom + "s3 =\n  addressing_style = virtual") == "https://shop.store.invalid")
+        #expect(try address("s3 =\n  addressing_style = path") == "https://s3.us-east-1.amazonaws.com/shop")
+        #expect(try address(custom + "ignore_configured_endpoint_urls = true") == address(""))
+        for setting in ["use_fips_endpoint = true", "s3 =\n  use_accelerate_endpoint = true", "s3 =\n  " + custom] {
+            #expect(failure { try address(setting) }?.description.contains("set AWS_ENDPOINT_URL_S3") == true)
+        }
     }
 
     @Test func printedSettingsHaveNoCredentials() throws {

@@ -18,7 +18,8 @@ struct ContainerRole: CredentialSource {
     private let tokenPath: String?
 
     /// Returns nil unless a URI is set.
-    init?(_ variables: [String: String]) throws(S3Error) {
+    init?(_ configuration: AWSConfiguration) throws(S3Error) {
+        let variables = configuration.variables
         let variable = variables[Self.relativeVariable] == nil ? Self.fullVariable : Self.relativeVariable
         guard let uri = variables[variable] else { return nil }
         var endpoint = Endpoint(usesTLS: false, host: Self.ecsHost, port: 80, path: "")
@@ -33,7 +34,7 @@ struct ContainerRole: CredentialSource {
         self.token = self.tokenPath == nil ? variables[Self.tokenVariable] : nil
         if let token = self.token { try Credentials.check(token, name: Self.tokenVariable) }
         self.service = try CredentialService(
-            endpoint, timeout: .seconds(5), variables: variables,
+            endpoint, timeout: .seconds(5), caBundlePath: configuration.caBundlePath,
             advice: "check \(variable), and that the container's credential agent is running")
     }
 

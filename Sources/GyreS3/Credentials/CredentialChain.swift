@@ -1,20 +1,20 @@
 /// Chooses the first source of credentials that is configured. If that source fails, no later one is tried, because it
 /// would act as a different identity.
 enum CredentialChain {
-    /// Reads files, but opens no connection. `variables` must not contain empty values.
+    /// Reads files, but opens no connection.
     static func choose(
-        _ variables: [String: String], region: String, usesInstanceRole: Bool
+        _ configuration: AWSConfiguration, region: String, usesInstanceRole: Bool
     ) throws(S3Error) -> any CredentialSource {
-        if let keys = try StaticKeys(variables) { return keys }
-        let selection = try ProfileSelection(variables)
-        if let identity = try WebIdentity(variables, region: region) {
+        let selection = configuration.selection
+        if let keys = try StaticKeys(configuration.variables) { return keys }
+        if let identity = try WebIdentity(configuration, region: region) {
             // A profile that was asked for by name must be usable, even though the web identity takes precedence.
             if selection.variable != nil { _ = try Profile(selection) }
             return identity
         }
         if let profile = try Profile(selection) { return profile }
-        if let container = try ContainerRole(variables) { return container }
-        if usesInstanceRole { return try InstanceRole(variables) }
+        if let container = try ContainerRole(configuration) { return container }
+        if usesInstanceRole { return try InstanceRole(configuration) }
         let file = selection.credentialsPath ?? "the file that AWS_SHARED_CREDENTIALS_FILE names"
         throw S3Error.settings(
             "no credentials for S3: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, add keys to the profile"

@@ -27,11 +27,11 @@ struct CredentialService: Sendable {
     private let advice: String
     private let connections: ConnectionPool
 
-    init(_ endpoint: Endpoint, timeout: TimeAmount, variables: [String: String], advice: String) throws(S3Error) {
+    init(_ endpoint: Endpoint, timeout: TimeAmount, caBundlePath: String?, advice: String) throws(S3Error) {
         self.endpoint = endpoint
         self.advice = advice
         self.connections = try ConnectionPool(
-            address: endpoint, caBundlePath: variables["AWS_CA_BUNDLE"], connectTimeout: timeout, stallTimeout: timeout)
+            address: endpoint, caBundlePath: caBundlePath, connectTimeout: timeout, stallTimeout: timeout)
     }
 
     /// Returns the reply, whatever its status. `target` follows the endpoint's base path.

@@ -13,20 +13,25 @@ struct InstanceRole: CredentialSource {
 
     private let service: CredentialService
 
-    init(_ variables: [String: String]) throws(S3Error) {
-        guard variables["AWS_EC2_METADATA_DISABLED"]?.lowercased() != "true" else {
+    init(_ configuration: AWSConfiguration) throws(S3Error) {
+        guard configuration.variables["AWS_EC2_METADATA_DISABLED"]?.lowercased() != "true" else {
             throw S3Error.settings(
                 "AWS_EC2_METADATA_DISABLED forbids the use of the instance role; unset it, or provide other credentials"
             )
         }
-        let mode = variables["AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE"]?.lowercased() ?? "ipv4"
-        guard let host = ["ipv4": "169.254.169.254", "ipv6": "fd00:ec2::254"][mode] else {
-            throw S3Error.settings("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE must be IPv4 or IPv6")
+        let mode = configuration.setting(
+            "ec2_metadata_service_endpoint_mode", variables: ["AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE"])
+        guard let host = ["ipv4": "169.254.169.254", "ipv6": "fd00:ec2::254"][mode?.value.lowercased() ?? "ipv4"] else {
+            throw S3Error.settings("\(mode?.source ?? "the mode") must be IPv4 or IPv6")
         }
-        let endpoint = try Endpoint.parse(firstOf: ["AWS_EC2_METADATA_SERVICE_ENDPOINT"], in: variables)
+        var endpoint = Endpoint(usesTLS: false, host: host, port: 80, path: "")
+        if let url = configuration.setting(
+            "ec2_metadata_service_endpoint", variables: ["AWS_EC2_METADATA_SERVICE_ENDPOINT"])
+        {
+            endpoint = try Endpoint.parse(url.value, name: url.source)
+        }
         self.service = try CredentialService(
-            endpoint ?? Endpoint(usesTLS: false, host: host, port: 80, path: ""), timeout: .seconds(3),
-            variables: variables, advice: Self.advice)
+            endpoint, timeout: .seconds(3), caBundlePath: configuration.caBundlePath, advice: Self.advice)
     }
 
     var name: String { "the instance role at \(self.service.endpoint)" }

@@ -25,6 +25,36 @@ struct ProfileSelection: Sendable {
     }
 }
 
+/// The sections of the two shared files that belong to the selected profile.
+struct ProfileSections: Sendable {
+    /// The section in the credentials file.
+    let shared: [String: String]?
+    /// The section in the configuration file.
+    let configured: [String: String]?
+    /// The settings of both sections. Those of the credentials file take precedence.
+    let settings: [String: String]
+    /// The `services` section that the profile names, if it exists.
+    let services: [String: String]?
+
+    /// Only the implicit default profile may be missing.
+    init(_ selection: ProfileSelection) throws(S3Error) {
+        let name = selection.name
+        let shared = try ProfileFile(path: selection.credentialsPath).sections[name]
+        let sections = try ProfileFile(path: selection.configurationPath).sections
+        let configured = sections["profile \(name)"] ?? (name == "default" ? sections[name] : nil)
+        if shared == nil, configured == nil, let variable = selection.variable {
+            let paths = [selection.credentialsPath, selection.configurationPath].compactMap { $0 }
+            let place = paths.isEmpty ? ", and HOME is not set" : " in \(paths.joined(separator: " or "))"
+            throw S3Error.settings(
+                "the profile \"\(name)\" does not exist\(place); check \(variable) and AWS_SHARED_CREDENTIALS_FILE")
+        }
+        self.shared = shared
+        self.configured = configured
+        self.settings = (configured ?? [:]).merging(shared ?? [:]) { _, preferred in preferred }
+        self.services = self.settings["services"].flatMap { sections["services \($0)"] }
+    }
+}
+
 /// The keys of a profile in the shared credentials file or the shared configuration file.
 struct Profile: CredentialSource {
     /// The settings that take precedence over the profile's keys, and that Gyre does not support.
@@ -34,35 +64,23 @@ struct Profile: CredentialSource {
     /// The unsupported settings that apply only if the credentials file has no keys for the profile.
     private static let unsupportedFallbacks = ["credential_process", "login_session"]
 
-    let region: String?
     private let selection: ProfileSelection
     private let credentials: Credentials
 
     /// Returns nil if the profile provides no credentials, or if it is the implicit default and does not exist.
     init?(_ selection: ProfileSelection) throws(S3Error) {
         let name = selection.name
-        let shared = try ProfileFile(path: selection.credentialsPath).sections[name]
-        let sections = try ProfileFile(path: selection.configurationPath).sections
-        let configured = sections["profile \(name)"] ?? (name == "default" ? sections[name] : nil)
-        guard shared != nil || configured != nil else {
-            guard let variable = selection.variable else { return nil }
-            let paths = [selection.credentialsPath, selection.configurationPath].compactMap { $0 }
-            let place = paths.isEmpty ? ", and HOME is not set" : " in \(paths.joined(separator: " or "))"
-            throw S3Error.settings(
-                "the profile \"\(name)\" does not exist\(place); check \(variable) and AWS_SHARED_CREDENTIALS_FILE")
-        }
-        let settings = (configured ?? [:]).merging(shared ?? [:]) { _, preferred in preferred }
-        let sharedKeys = try Self.keys(in: shared, of: name, path: selection.credentialsPath)
+        let sections = try ProfileSections(selection)
+        let sharedKeys = try Self.keys(in: sections.shared, of: name, path: selection.credentialsPath)
         let unsupported = Self.unsupportedSettings + (sharedKeys == nil ? Self.unsupportedFallbacks : [])
-        if let setting = unsupported.first(where: { settings[$0] != nil }) {
+        if let setting = unsupported.first(where: { sections.settings[$0] != nil }) {
             throw S3Error.settings(
                 "the profile \"\(name)\" uses \(setting), which is not supported; choose a profile that has keys, or"
                     + " set the variables that 'aws configure export-credentials --format env' prints")
         }
         var keys = sharedKeys
-        if keys == nil { keys = try Self.keys(in: configured, of: name, path: selection.configurationPath) }
+        if keys == nil { keys = try Self.keys(in: sections.configured, of: name, path: selection.configurationPath) }
         guard let keys else { return nil }
-        self.region = settings["region"]
         self.selection = selection
         self.credentials = keys
     }

@@ -4,7 +4,8 @@ import Glibc
 struct ProfileFile {
     private static let bytesMax = 4 << 20
 
-    /// The settings of each section, with names in lower case and without empty values.
+    /// The settings of each section, with names in lower case and without empty values. A setting in a group is
+    /// named `GROUP.NAME`.
     private(set) var sections: [String: [String: String]] = [:]
 
     /// A file that does not exist has no sections.
@@ -13,14 +14,13 @@ struct ProfileFile {
         let bytes = try CredentialFile.read(path, bytesMax: Self.bytesMax)
         var section: String?
         // A setting without a value, such as `s3 =`, starts a group of indented settings that belong to one service.
-        var groupIndent: Int?
+        var group: (name: String, indent: Int)?
         for (index, line) in bytes.split(separator: UInt8(ascii: "\n"), omittingEmptySubsequences: false).enumerated() {
             let indent = line.prefix(while: CredentialFile.isSpace).count
             let text = Self.removingComment(from: line.dropFirst(indent))
             if text.isEmpty { continue }
-            if let groupIndent, indent > groupIndent { continue }
-            groupIndent = nil
-            if text.first == UInt8(ascii: "["), let end = text.lastIndex(of: UInt8(ascii: "]")) {
+            if indent <= group?.indent ?? 0 { group = nil }
+            if group == nil, text.first == UInt8(ascii: "["), let end = text.lastIndex(of: UInt8(ascii: "]")) {
                 let name = Self.sectionName(text[..<end].dropFirst())
                 self.sections[name] = self.sections[name] ?? [:]
                 section = name
@@ -32,8 +32,8 @@ struct ProfileFile {
             }
             let name = CredentialFile.trimmed(text[..<separator]).lowercased()
             let value = CredentialFile.trimmed(text[separator...].dropFirst())
-            if value.isEmpty { groupIndent = indent }
-            self.sections[section]?[name] = value.isEmpty ? nil : value
+            self.sections[section]?[group.map { "\($0.name).\(name)" } ?? name] = value.isEmpty ? nil : value
+            if group == nil, value.isEmpty { group = (name, indent) }
         }
     }
 

@@ -15,7 +15,8 @@ struct WebIdentity: CredentialSource {
     private let service: CredentialService
 
     /// Returns nil unless a token file is named.
-    init?(_ variables: [String: String], region: String) throws(S3Error) {
+    init?(_ configuration: AWSConfiguration, region: String) throws(S3Error) {
+        let variables = configuration.variables
         guard let tokenPath = variables[Self.tokenVariable] else { return nil }
         guard let role = variables["AWS_ROLE_ARN"] else {
             throw S3Error.settings("\(Self.tokenVariable) is set without a role; set AWS_ROLE_ARN")
@@ -27,12 +28,13 @@ struct WebIdentity: CredentialSource {
         guard Self.sessionNameBytes.contains(sessionName.utf8.count), sessionName.isAlphanumeric(or: "_+=,.@-") else {
             throw S3Error.settings("AWS_ROLE_SESSION_NAME must be 2 to 64 letters, digits or characters of _+=,.@-")
         }
-        let endpoint = try Endpoint.parse(firstOf: ["AWS_ENDPOINT_URL_STS", "AWS_ENDPOINT_URL"], in: variables)
+        let endpoint = try configuration.endpoint(of: "sts") ?? Endpoint.amazon(service: "sts", region: region)
+        try ProxySettings(variables).requireDirectAccess(to: endpoint)
         self.tokenPath = tokenPath
         self.role = role
         self.sessionName = sessionName
         self.service = try CredentialService(
-            endpoint ?? Endpoint.amazon(service: "sts", region: region), timeout: .seconds(10), variables: variables,
+            endpoint, timeout: .seconds(10), caBundlePath: configuration.caBundlePath,
             advice: "check the network, AWS_REGION and AWS_ENDPOINT_URL_STS")
     }
 

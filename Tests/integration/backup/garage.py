@@ -132,6 +132,7 @@ class Bucket:
             "AWS_ENDPOINT_URL_S3": "",
             "AWS_SESSION_TOKEN": "",
             "AWS_CA_BUNDLE": "",
+            "NO_PROXY": "127.0.0.0/8,localhost",
             "AWS_MAX_ATTEMPTS": "",
         }
 
