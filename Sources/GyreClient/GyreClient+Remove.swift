@@ -36,8 +36,8 @@ extension GyreClient {
     /// Removes nodes, after checking all of them.
     ///
     /// - Returns: the partitions that have lost their last copy; nil if there are none.
-    /// - Throws: `badRequest` if a node is running, a last copy would be lost or fewer than N nodes would remain,
-    ///   unless `isForced`. An error after the first removal names the nodes that have been removed.
+    /// - Throws: `badRequest` if a node is running, a partition would lose its last copy or W owners, or fewer than N
+    ///   nodes would remain, unless `isForced`. An error after the first removal names the nodes that have been removed.
     package func remove(_ names: [String], isForced: Bool) async throws(GyreError) -> LastCopies? {
         var removals: [Removal] = []
         for name in names {
@@ -53,12 +53,16 @@ extension GyreClient {
         if let lost, !isForced, !pending.isEmpty, pending.allSatisfy({ $0.record.liveness == .dead }) {
             throw GyreError(.badRequest, lost.refusal(of: removals.command))
         }
+        let report = try await self.freshReport(until: .now() + self.amount(nil))
+        if removals.count > 1, !isForced { try await self.check(together: pending, report) }
+        if !isForced, pending.allSatisfy({ $0.record.liveness == .dead }) {
+            let atRisk = try await self.rings().partitionsAtRisk(without: pending.map(\.record.node))
+            if let refusal = atRisk.refusal(of: removals.command) { throw GyreError(.badRequest, refusal) }
+        }
         if removals.count == 1, !isForced {
             try await self.askToRemove(removals[0].record.node, isForced: false)
             return lost
         }
-        let report = try await self.freshReport(until: .now() + self.amount(nil))
-        if !isForced { try await self.check(together: pending, report) }
         guard let remover = report.remover(of: removals.map(\.record.node)) else {
             throw GyreError(
                 .badRequest, "no running node would remain, so no node was removed", try: "start another node first")

@@ -19,7 +19,7 @@ extension GyreClient {
     /// A running node hands over its data and leaves. A dead one is removed. If another owner is down too, no ring
     /// change could start, so `new` takes over from `old` instead.
     ///
-    /// - Throws: `badRequest` if a last copy would be lost, unless `isForced`.
+    /// - Throws: `badRequest` if a partition would lose its last copy or W owners, unless `isForced`.
     package func replace(_ old: String, with new: String, isForced: Bool) async throws(GyreError) -> Replacement {
         let oldRecord = try await self.member(old)
         let newRecord = try await self.member(new)
@@ -33,6 +33,9 @@ extension GyreClient {
             isTakeover: isDead && lost == nil && rings.needsTakeover(of: oldRecord, by: newRecord), lost: lost,
             atRisk: rings.partitionsAtRisk(without: isDead ? [oldRecord.node] : []),
             space: try rings.space(adding: [newRecord], removing: [oldRecord.node]))
+        if !isForced, let refusal = replacement.atRisk.refusal(of: "gyre replace \(old) --with \(new)") {
+            throw GyreError(.badRequest, refusal)
+        }
         if replacement.isTakeover {
             try await self.asked(.takeOver(newRecord.node, of: oldRecord.node))
             return replacement

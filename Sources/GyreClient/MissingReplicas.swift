@@ -22,7 +22,7 @@ package struct MissingReplicas: Sendable {
 
     /// The nodes that are down and block the rebuild of missing replicas. The rebuild needs every current owner, future
     /// owner and leaving node that has not been removed or replaced.
-    private static func blockers(_ status: ClusterStatus, _ state: RingState?) -> [MemberRecord] {
+    static func blockers(_ status: ClusterStatus, _ state: RingState?) -> [MemberRecord] {
         let members = status.members
         let leavers = members.filter { $0.state == .leaving }.map(\.node)
         let needed = Set(status.owners.map(\.node) + (state?.participants ?? []) + leavers)
@@ -60,7 +60,7 @@ extension ClusterStatus {
     var ownersDown: [MemberRecord] { self.owners.filter { self.isDown($0) } }
 
     /// The members that own partitions according to any report.
-    fileprivate var owners: [MemberRecord] {
+    var owners: [MemberRecord] {
         let nodes = Set(self.reports.flatMap(\.members).filter { $0.ownedSlots > 0 }.map(\.record.node))
         return self.members.filter { nodes.contains($0.node) }
     }

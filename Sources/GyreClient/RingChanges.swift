@@ -87,7 +87,7 @@ package struct RingPlan: Sendable {
     package let owners: Int
     /// N, the number of replicas of each key.
     package let replicas: Int
-    /// The names of the owners that are down and are not removed by the plan. The change waits for them.
+    /// The names of the nodes that are down and are not removed by the plan. The change waits for them.
     package let awaited: [String]
     package let space: SpaceEstimate
     package let atRisk: PartitionsAtRisk
@@ -238,13 +238,22 @@ extension GyreClient {
 
     /// Carries out a plan.
     /// - Returns: the nodes that the plan's `remove` steps have removed.
-    package func commit(_ plan: RingPlan) async throws(GyreError) -> Set<NodeID> {
+    /// - Throws: `badRequest` if the removals may lose acknowledged writes, unless `isForced`.
+    package func commit(_ plan: RingPlan, isForced: Bool) async throws(GyreError) -> Set<NodeID> {
+        if !isForced, let refusal = plan.atRisk.refusal(of: "gyre commit \(plan.hash)") {
+            throw GyreError(.badRequest, refusal)
+        }
         let actions = plan.actions
         var removed: Set<NodeID> = []
         for (index, action) in actions.enumerated() {
             do throws(GyreError) {
-                if case .remove(let name) = action { removed.insert(try await self.member(name).node) }
-                try await self.change(action)
+                var removesDeadNode = false
+                if case .remove(let name) = action {
+                    let record = try await self.member(name)
+                    removed.insert(record.node)
+                    removesDeadNode = record.liveness == .dead
+                }
+                try await self.change(action, isForced: removesDeadNode && plan.atRisk.count > 0)
             } catch {
                 guard index > 0 else { throw error }
                 let done = actions[..<index].map(\.text).joined(separator: ", ")
@@ -324,7 +333,7 @@ private struct RingPlanner {
             let actions = self.changed.map(\.action)
             let seed = StableHash.xxh3(before.hash, seed: next.hash &+ self.state.version)
             let hash = actions.map(\.text).joined(separator: "+") + "+" + hexadecimal(seed)
-            let awaited = self.status.ownersDown.filter { !gone.contains($0.node) }
+            let awaited = self.blockers(removing: gone)
             let space = SpaceEstimate(self.status, before: before, after: next)
             return RingPlan(
                 actions: actions, version: self.state.version, links: links, shares: self.shares(before, next, space),
@@ -332,6 +341,14 @@ private struct RingPlanner {
                 owners: owners.count, replicas: replicas, awaited: awaited.map(\.name).sorted(), space: space,
                 atRisk: self.rings.partitionsAtRisk(without: gone), unevenShares: self.unevenShares(next), hash: hash)
         }
+    }
+
+    /// The nodes that are down and that the change waits for. After a removal, these include leaving nodes that no
+    /// longer own partitions.
+    private func blockers(removing gone: [NodeID]) -> [MemberRecord] {
+        let rebuilds = self.status.owners.contains { $0.state == .removed || gone.contains($0.node) }
+        let down = rebuilds ? MissingReplicas.blockers(self.status, self.state) : self.status.ownersDown
+        return down.filter { !gone.contains($0.node) }
     }
 
     private func unevenShares(_ ring: Ring) -> UnevenShares {

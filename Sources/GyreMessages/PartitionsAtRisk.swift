@@ -31,4 +31,13 @@ package struct PartitionsAtRisk: Hashable, Sendable {
             + "and W is \(self.writes). Keys whose last write had not reached the remaining owners revert to an older "
             + "value or disappear"
     }
+
+    /// The message that refuses the operation, and suggests running `command` with `--force`; nil if no partition is at
+    /// risk.
+    package func refusal(of command: String) -> String? {
+        self.warning.map {
+            "nothing was changed, because \($0). If possible, start a node that is down. To accept the loss, run: "
+                + "\(command) --force"
+        }
+    }
 }

@@ -79,7 +79,8 @@ package struct RegionSummary: Sendable {
         guard let removal = self.removal, let region = self.region, !self.isRemovalAccepted else { return [] }
         // A region that was restored from older disks must also be removed in the other regions, which still link to
         // it. Do not suggest this for a copied cluster, because the command would remove the original region.
-        let firstStep = removal == .putBack ? "First run 'gyre region remove \(region)' in another region. " : ""
+        let firstStep =
+            removal == .putBack ? "First run 'gyre region remove \(region) --force' in another region. " : ""
         return [
             "\(removal.text(for: region)). Its writes do not reach any other region. \(firstStep)"
                 + "To link it again, restart it with empty data directories and run 'gyre region add'. "
@@ -103,7 +104,7 @@ package struct RegionSummary: Sendable {
                     + "at that rate the disk will be full in \(seconds / size)\(unit)"
             }
             if link.connected == 0 {
-                text += ". If the region is permanently lost, run 'gyre region remove \(link.region)'"
+                text += ". If the region is permanently lost, run 'gyre region remove \(link.region) --force'"
             }
             problems.append(text)
         } else if link.lagMilliseconds >= Self.lagTolerated {

@@ -27,12 +27,13 @@ import Testing
     }
 
     @Test(arguments: [
-        (1, [3], "n4 has the last copy of 4 of 16 partitions (about 25% of all keys)"), (2, [3], nil),
+        (1, [3], "n4 has the last copy of 4 of 16 partitions (about 25% of all keys)"),
+        (2, [3], "lose an owner, and W is 1"),
         (2, [1, 2, 3], "have the last copies of"), (3, [2, 3], nil),
         (3, [1, 2, 3], "n4, n2, n3 have the last copies of"),
     ])
     func theLastCopyGoesOnlyByForce(_ replicas: Int, _ dead: [Int], _ refusal: String?) throws {
-        let cluster = try TestCluster(count: 4, replicas: replicas, reads: 1, writes: 1)
+        let cluster = try TestCluster(count: 4, replicas: replicas, reads: 1, writes: replicas == 3 ? 2 : 1)
         cluster.silent = Set(dead.map { cluster.ids[$0] })
         cluster.advance(.seconds(15))
         func remove(isForced: Bool) -> String? {

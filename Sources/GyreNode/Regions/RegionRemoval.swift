@@ -40,8 +40,8 @@ final class RegionRemoval {
     }
 }
 
-/// Removes another region. Writes that it has not yet sent never reach the remaining regions. If it is still running,
-/// it is therefore removed only after its nodes report no unsent writes, or with `--force`.
+/// Removes another region. Writes that it has not yet sent never reach the remaining regions. It is therefore
+/// removed only after its nodes report no unsent writes, or with `--force`.
 extension Node {
     /// Marks a region as removed, and answers when the disk has the mark.
     mutating func removeRegion(_ region: String, _ target: ReplyTarget) {
@@ -55,9 +55,14 @@ extension Node {
     mutating func continueRemoval() {
         guard let removal = self.regions.pendingRemoval else { return }
         let now = self.now.instant
-        guard let remote = self.regions.remotes.first(where: { $0.record.region == removal.region }),
-            self.isRunning(remote) || self.isAwaitingLinks
-        else { return self.end(removal, objection: nil) }
+        guard let remote = self.regions.remotes.first(where: { $0.record.region == removal.region }) else {
+            return self.end(removal, objection: nil)
+        }
+        guard self.isRunning(remote) || self.isAwaitingLinks else {
+            return self.end(
+                removal,
+                objection: "is unreachable, and may have writes that are not yet replicated. Restore the connection")
+        }
         if !removal.answers.isEmpty, remote.members.allSatisfy({ removal.answers[$0.node] != nil }),
             removal.endSample(at: now)
         {
@@ -67,8 +72,9 @@ extension Node {
             return self.end(
                 removal,
                 objection: removal.sampleCount >= 2
-                    ? "has writes that are not yet replicated. Stop writing to it and run 'gyre region wait'"
-                    : "some of its nodes have not reported their unreplicated writes. "
+                    ? "is still running and has writes that are not yet replicated. "
+                        + "Stop writing to it and run 'gyre region wait'"
+                    : "is still running and some of its nodes have not reported their unreplicated writes. "
                         + "Start or connect those nodes"
             )
         }
@@ -90,7 +96,7 @@ extension Node {
         self.regions.pendingRemoval = nil
         guard let objection else { return self.removeRegion(removal.region, removal.target) }
         let reason =
-            "region \(removal.region) was not removed: it is still running and \(objection), "
+            "region \(removal.region) was not removed: it \(objection), "
             + "or use --force to discard those writes"
         self.answer(removal.target, .failed(.badRequest(reason)))
     }

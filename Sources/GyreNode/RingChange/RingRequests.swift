@@ -259,8 +259,19 @@ extension Node {
                 "\(self.nameOf(successor)) is rebuilding the data of \(self.nameOf(node)), and removes that identity "
                 + "when it has finished; 'gyre status' shows what the rebuild is waiting for"
         }
-        return self.lastCopies(of: node)?.refusal(of: "gyre remove \(self.argument(for: node))")
-            ?? self.tooFew(without: node, owners, "remove")
+        let command = "gyre remove \(self.argument(for: node))"
+        return self.lastCopies(of: node)?.refusal(of: command) ?? self.tooFew(without: node, owners, "remove")
+            ?? self.partitionsAtRisk(without: node)?.refusal(of: command)
+    }
+
+    /// The client checks this too, but only the node sees concurrent removals in order.
+    private func partitionsAtRisk(without node: NodeID) -> PartitionsAtRisk? {
+        guard self.isFormed else { return nil }
+        let holders = ReplicaHolders(
+            base: self.ringChange.baseRing, next: self.ringChange.nextRing, state: self.ringChange.state,
+            members: self.membership.members)
+        return PartitionsAtRisk(
+            of: [node], holders, partitionCount: self.options.partitionCount, writes: self.quorum.writes)
     }
 
     /// The nodes that the current ring change is waiting for at its present stage.

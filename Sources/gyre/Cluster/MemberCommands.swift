@@ -146,8 +146,8 @@ struct RemoveCommand: AsyncParsableCommand {
             them too. If that node will be back later, use 'gyre replace' instead, which copies the data at once. \
             This is no longer possible after a removal.
 
-            If a partition loses W or more owners, its keys may revert to older values. The command then prints a \
-            warning, and --json counts these partitions in 'partitions_at_risk'.
+            If a partition loses W or more owners, its keys may revert to older values. The command then requires \
+            --force, and --json counts these partitions in 'partitions_at_risk'.
 
             For a node that is still running, use 'gyre leave', which moves its data first. A removed node cannot \
             rejoin with its old data. To use the machine again, start it with an empty data directory.
@@ -161,7 +161,7 @@ struct RemoveCommand: AsyncParsableCommand {
     @Flag(help: "Wait until the replicas have been rebuilt on other nodes.") var wait = false
     @Flag(
         help: """
-            Proceed even if a node is running, the nodes have the last copy of some keys, or fewer \
+            Proceed even if a node is running, a partition loses its last copy or W owners, or fewer \
             than N nodes would remain.
             """)
     var force = false
@@ -243,7 +243,7 @@ struct ReplaceCommand: AsyncParsableCommand {
     @Argument(help: "Name or node ID of the node to replace.") var old: String
     @Option(name: .customLong("with"), help: "Name or node ID of the new node.") var new: String
     @Flag(help: "Wait until the replacement is complete.") var wait = false
-    @Flag(help: "Proceed even if the old node is down and has the last copy of some keys.") var force = false
+    @Flag(help: "Proceed even if a partition loses its last copy or W owners.") var force = false
     @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {

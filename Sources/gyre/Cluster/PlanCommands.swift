@@ -98,7 +98,8 @@ struct PlanCommand: AsyncParsableCommand {
             note.map { "note: \($0)" },
         ].compactMap { $0 }
         // The hash stays the last word, because scripts read it from there.
-        let flag = plan.space.tooSmall.isEmpty || plan.onlyRemoves ? "" : "--ignore-space "
+        var flag = plan.space.tooSmall.isEmpty || plan.onlyRemoves ? "" : "--ignore-space "
+        if plan.atRisk.count > 0 { flag += "--force " }
         return table.lines + [""] + shares.lines + [shareLegend, ""] + summary + plan.warnings.map { "warning: \($0)" }
             + ["to apply this plan, run: gyre commit \(flag)\(plan.hash)"]
     }
@@ -151,6 +152,7 @@ struct CommitCommand: AsyncParsableCommand {
         commandName: "commit", abstract: "Apply a plan from 'gyre plan', unless the ring has changed since.")
 
     @Argument(help: "The plan hash from the last line of 'gyre plan'.") var hash: String
+    @Flag(help: "Proceed even if a partition loses W or more owners.") var force = false
     @OptionGroup var space: SpaceFlag
     @OptionGroup var cluster: ClusterOptions
 
@@ -158,7 +160,7 @@ struct CommitCommand: AsyncParsableCommand {
         try await self.cluster.withClient { client in
             let plan = try await client.plan(hash: self.hash)
             if !plan.onlyRemoves { try self.space.check(plan.space) }
-            let removed = try await client.commit(plan)
+            let removed = try await client.commit(plan, isForced: self.force)
             warn(of: [plan.onlyRemoves ? plan.space.warning : nil, plan.atRisk.warning])
             if !removed.isEmpty { try await RemovalWaiter(client: client, removed: removed).wait() }
             StandardStreams.writeLine(

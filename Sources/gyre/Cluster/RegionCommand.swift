@@ -60,7 +60,8 @@ struct RegionCommand: AsyncParsableCommand {
                 """)
 
         @Argument(help: "Name of the other region.") var region: String
-        @Flag(help: "Remove a running region even if it has writes that are not yet replicated.") var force = false
+        @Flag(help: "Remove the region even if it is unreachable, or has writes that are not yet replicated.")
+        var force = false
         @OptionGroup var cluster: ClusterOptions
 
         func run() async throws {

@@ -49,7 +49,8 @@ struct RegionRemovalTests {
         try regions.clusters[1].kill(2)
         #expect(try self.remove(from: regions)?.contains("some of its nodes have not reported") == true)
         try regions.stop(1)
-        #expect(try self.remove(from: regions) == nil)
+        #expect(try self.remove(from: regions)?.contains("it is unreachable") == true)
+        #expect(try self.remove(from: regions, isForced: true) == nil)
     }
 
     @Test(arguments: [false, true])
@@ -59,7 +60,7 @@ struct RegionRemovalTests {
         _ = try regions.ask(.admin(.bucketSet(bucket, [.home(BucketHome("us"))])), in: 1)
         try regions.settle()
         try regions.stop(1)
-        if isRemoved { #expect(try self.remove(from: regions) == nil) }
+        if isRemoved { #expect(try self.remove(from: regions, isForced: true) == nil) }
         try regions.start(1)
         var replies: Set<Substring> = []
         for _ in 0..<40 {

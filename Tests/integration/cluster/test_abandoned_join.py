@@ -85,6 +85,7 @@ def test_a_rebuild_waits_for_a_node_that_died_before_it_had_handed_over(cluster)
     nodes[3].stop()
     until(lambda: states(nodes[0])["n4"] == states(nodes[0])["n5"] == "down", "both nodes are down")
 
+    assert nodes[0].json("plan", "remove", "n4")["waiting_for"] == ["n5"]
     assert "nothing is rebuilt until n5 is back or removed too" in nodes[0].gyre("remove", "n4", "--force", admin=True).stdout
     advice = "the ring cannot change until n5 responds: start it, or run 'gyre remove n5'"
     until(lambda: advice in status(nodes[0])["problems"], "the status names n5")

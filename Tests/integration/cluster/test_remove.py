@@ -106,9 +106,10 @@ def test_one_new_node_cannot_replace_two_nodes(cluster):
     add_held_node(nodes)
     add_held_node(nodes)
     nodes[0].gyre("replace", "n4", "--with", "n6", admin=True)
-    assert "n6 is already replacing n4" in nodes[0].gyre("replace", "n5", "--with", "n6", admin=True, code=64).stderr
+    assert "n6 is already replacing n4" in nodes[0].gyre("replace", "n5", "--with", "n6", "--force", admin=True, code=64).stderr
+    assert "gyre replace n5 --with n7 --force" in nodes[0].gyre("replace", "n5", "--with", "n7", admin=True, code=64).stderr
     assert states(nodes[0])["n5"] == "down"
-    nodes[0].gyre("replace", "n5", "--with", "n7", "--wait", admin=True)
+    nodes[0].gyre("replace", "n5", "--with", "n7", "--wait", "--force", admin=True)
     assert_rebuilt(nodes)
 
 
@@ -119,7 +120,19 @@ def test_several_nodes_are_checked_before_any_is_removed(cluster):
     assert "n4 is listed more than once" in refusal(nodes[0], "n4", "n4")
     assert "n2 is still running" in refusal(nodes[0], "n4", "n2")
     assert "no running node would remain" in refusal(nodes[0], "n4", "n1", "n2", "n3", "--force")
-    assert nodes[0].gyre("remove", "n4", "n5", "--wait").stdout == "n4, n5 were removed, and their replicas have been rebuilt\n"
+    assert "gyre remove n4 n5 --force" in refusal(nodes[0], "n4", "n5")
+    said = nodes[0].gyre("remove", "n4", "n5", "--wait", "--force").stdout
+    assert said == "n4, n5 were removed, and their replicas have been rebuilt\n"
+    assert_rebuilt(nodes)
+
+
+def test_a_plan_that_removes_w_owners_is_committed_only_with_force(cluster):
+    nodes = start(cluster, 5)
+    stop(nodes, 2)
+    *_, flag, plan = nodes[0].gyre("plan", "remove", "n4", "remove", "n5").stdout.split()
+    assert "lose 2 or more owners" in nodes[0].gyre("commit", plan, code=64).stderr
+    assert "removed" not in states(nodes[0]).values()
+    nodes[0].gyre("commit", flag, plan)
     assert_rebuilt(nodes)
 
 

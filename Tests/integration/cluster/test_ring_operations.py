@@ -124,7 +124,7 @@ def test_a_dead_node_is_replaced_while_another_is_down(cluster):
     assert_kept(new)
 
 
-def test_removing_w_owners_of_a_partition_warns(cluster):
+def test_removing_w_owners_of_a_partition_needs_force(cluster):
     nodes = start(cluster, 5)
     stop(nodes, nodes[3], nodes[4])
     assert nodes[0].json("plan", "remove", "n4")["partitions_at_risk"] == 0
@@ -133,7 +133,8 @@ def test_removing_w_owners_of_a_partition_warns(cluster):
     assert plan["partitions_at_risk"] > 0 and plan["warnings"][0].startswith(warning)
     assert "'gyre replace n4 --with NEW' instead" in nodes[0].gyre("plan", "remove", "n4").stdout
     assert "warning" not in nodes[0].gyre("remove", "n4").stderr
-    result = nodes[0].gyre("remove", "n4", "n5", "--wait", "--json")
+    assert warning in nodes[0].gyre("remove", "n5", code=64).stderr
+    result = nodes[0].gyre("remove", "n4", "n5", "--wait", "--json", "--force")
     assert "n4 was already removed" in result.stderr and warning in result.stderr
     assert (result.json()["nodes"], result.json()["partitions_at_risk"]) == (["n5"], plan["partitions_at_risk"])
 

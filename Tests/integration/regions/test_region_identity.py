@@ -225,7 +225,8 @@ def test_a_removed_region_that_comes_back_grants_no_locks_of_its_former_home(clu
     admin(us, "bucket", "set", "redis:1", "home=us")
     admin(us, "region", "wait")
     us.stop()
-    admin(eu, "region", "remove", "us")
+    assert "--force" in admin(eu, "region", "remove", "us", code=64)
+    admin(eu, "region", "remove", "us", "--force")
     admin(eu, "bucket", "set", "redis:1", "home=eu", "--force")
 
     def lock(node):
