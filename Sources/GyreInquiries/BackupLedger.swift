@@ -1,3 +1,5 @@
+import GyreBase
+
 /// The `BackupRecord` of each backup destination. Nodes merge their ledgers, so a node that was down or has just joined
 /// catches up.
 ///
@@ -7,10 +9,21 @@ package struct BackupLedger: Codable, Hashable, Sendable {
     package static let recordsMax = 32
     /// The maximum number of destinations that can have a maximum age.
     package static let limitsMax = 16
+    /// The maximum number of `--forget` commands that are remembered after their records have been dropped.
+    package static let forgottenMax = 256
+
+    /// What remains of a dropped record that had been cleared with `--forget`.
+    private struct Forgotten: Codable, Hashable, Sendable {
+        /// The hash of the destination. Whole names would make the ledger too large to send.
+        let hash: UInt64
+        let time: UInt64
+    }
 
     /// The records, sorted by destination. Those cleared with `--forget` are kept, so that an outdated node cannot
     /// bring them back.
     private var records: [BackupRecord] = []
+    /// Newest first, or nil if there are none.
+    private var forgotten: [Forgotten]?
 
     package init() {}
 
@@ -55,6 +68,10 @@ package struct BackupLedger: Codable, Hashable, Sendable {
 
     /// Merges the ledger of another node into this one.
     package mutating func merge(_ other: BackupLedger, at now: UInt64) {
+        if let forgotten = other.forgotten {
+            self.remember(forgotten)
+            self.records = self.records.map { self.record(of: $0.destination, at: now) }
+        }
         for theirs in other.records.prefix(Self.recordsMax) where BackupNotice.isName(theirs.destination) {
             var record = self.record(of: theirs.destination, at: now)
             record.merge(theirs.plausible(at: now))
@@ -74,7 +91,19 @@ package struct BackupLedger: Codable, Hashable, Sendable {
 
     private func record(of destination: String, at now: UInt64) -> BackupRecord {
         let known = self.records.first { $0.destination == destination }
-        return known?.plausible(at: now) ?? BackupRecord(destination: destination)
+        var record = known?.plausible(at: now) ?? BackupRecord(destination: destination)
+        let hash = StableHash.xxh3(destination)
+        // A time in the future comes from a wrong clock, and would hide later backups.
+        if let entry = self.forgotten?.first(where: { $0.hash == hash && $0.time <= now }) {
+            record.clear(through: entry.time)
+        }
+        return record
+    }
+
+    private mutating func remember(_ entries: [Forgotten]) {
+        var hashes: Set<UInt64> = []
+        let all = ((self.forgotten ?? []) + entries).sorted { ($0.time, $0.hash) > ($1.time, $1.hash) }
+        self.forgotten = Array(all.filter { hashes.insert($0.hash).inserted }.prefix(Self.forgottenMax))
     }
 
     private mutating func store(_ record: BackupRecord) {
@@ -83,7 +112,10 @@ package struct BackupLedger: Codable, Hashable, Sendable {
         self.records.append(record)
         if self.records.count > Self.recordsMax {
             self.records.sort(by: Self.isMoreImportant)
-            self.records.removeLast()
+            let dropped = self.records.removeLast()
+            if dropped.forgotten > 0 {
+                self.remember([Forgotten(hash: StableHash.xxh3(dropped.destination), time: dropped.forgotten)])
+            }
         }
         self.records.sort { $0.destination < $1.destination }
     }

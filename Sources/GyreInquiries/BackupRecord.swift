@@ -37,7 +37,7 @@ package struct BackupRecord: Codable, Hashable, Sendable {
     package private(set) var succeeded: UInt64 = 0
     private var failed: UInt64 = 0
     /// Everything up to this time was cleared with `--forget`.
-    private var forgotten: UInt64 = 0
+    private(set) var forgotten: UInt64 = 0
     private var run: Run?
     private var limit: Limit?
     private var flaw: Flaw?
@@ -183,7 +183,7 @@ package struct BackupRecord: Codable, Hashable, Sendable {
 
     mutating func forget(at now: UInt64) { self.clear(through: self.nextTime(at: now)) }
 
-    private mutating func clear(through time: UInt64) {
+    mutating func clear(through time: UInt64) {
         self.forgotten = max(self.forgotten, time)
         if self.succeeded <= time { self.succeeded = 0 }
         if self.failed <= time { self.failed = 0 }

@@ -128,13 +128,16 @@ struct BackupLedgerTests {
         #expect(absent.summary.lines == ["backup to /b: last succeeded 50s ago"])
     }
 
-    @Test("an outdated node does not bring back a destination that was forgotten")
-    func forgotten() {
+    @Test(
+        "an outdated node does not bring back a destination that was forgotten",
+        arguments: [0, BackupLedger.recordsMax])
+    func forgotten(laterDestinations: Int) {
         var node = Recorder()
         node.succeed(maxAgeSeconds: 10)
         var outdated = node
         node.note(.forget)
         node.wait(seconds: 100)
+        for number in 0..<laterDestinations { node.note(.forget, to: "/manual/\(number)") }
         outdated.now = node.now
         node.learn(from: outdated)
         outdated.learn(from: node)
@@ -185,6 +188,10 @@ struct BackupLedgerTests {
     func limits() throws {
         func name(_ number: Int) -> String { "\(number + 100)" + String(repeating: "\"", count: 509) }
         var node = Recorder()
+        for number in 0..<2 * BackupLedger.forgottenMax {
+            node.note(.forget, to: "/manual/\(number)")
+            node.wait(seconds: 1)
+        }
         for number in 0..<100 {
             let isAccepted = node.note(.running, run: .max, to: name(number), maxAgeSeconds: 3_000_000_000)
             #expect(isAccepted == (number < BackupLedger.limitsMax))
@@ -192,7 +199,8 @@ struct BackupLedgerTests {
         }
         #expect(node.records.map(\.destination) == (Array(0..<16) + Array(84..<100)).map(name))
         let leases = Dictionary(uniqueKeysWithValues: (0..<BackupLeases.countMax).map { (name($0), UInt64.max) })
-        #expect(try BackupState(ledger: node.ledger, leases: leases).file.count < 60 << 10)
+        #expect(try BackupState(ledger: node.ledger, leases: leases).file.count < 80 << 10)
+        #expect(throws: Never.self) { try BackupExchange(node.ledger).request }
     }
 
     @Test("names have no credentials or control characters, and are limited")
