@@ -59,6 +59,8 @@ public struct ExplainedNode: Hashable, Sendable {
     public let leafSum: UInt64?
     /// Whether the node is a primary that answered and lacks a write that another node has.
     public let isBehind: Bool
+    /// Whether all values in the node's record have expired, so that reads do not find them.
+    public let isExpired: Bool
     /// The version vector of `context`, for display.
     package let vector: VersionVector?
     /// The highest ballot of each cluster in the node's record; empty unless the key was written in a strict bucket.
@@ -69,7 +71,7 @@ extension Explanation {
     /// Converts a node's report to the public representation.
     ///
     /// - Throws: `unavailable` if a record in the report cannot be decoded.
-    init(_ report: ExplainReport, of name: ObjectName, members: [MemberRecord]) throws(GyreError) {
+    init(_ report: ExplainReport, of name: ObjectName, members: [MemberRecord], at now: WallTime) throws(GyreError) {
         var heads: [Siblings?] = []
         var all = Siblings()
         for entry in report.entries {
@@ -84,6 +86,7 @@ extension Explanation {
         self.nodes = zip(report.entries, heads).map { entry, known in
             let inspection = entry.inspection
             let isPrimary = entry.place != nil
+            let values = known?.versions.filter { !$0.metadata.isEnding } ?? []
             return ExplainedNode(
                 name: nodeName(entry.node, among: members), node: entry.node.description,
                 role: isPrimary ? .primary : .keeper, isReachable: inspection != nil,
@@ -93,7 +96,8 @@ extension Explanation {
                 bytes: inspection?.bytes ?? 0,
                 hintsWaiting: targets.count { $0 == entry.node }, isCorrupt: inspection?.isCorrupt ?? false,
                 leafSum: inspection?.leaf, isBehind: isPrimary && inspection != nil && (known ?? Siblings()) != all,
-                vector: known?.context, ballots: known?.ballots.entries ?? []
+                isExpired: !values.isEmpty && values.allSatisfy { $0.isExpired(at: now) }, vector: known?.context,
+                ballots: known?.ballots.entries ?? []
             )
         }
         self.readers = report.readers.map { nodeName($0, among: members) }
@@ -129,6 +133,11 @@ extension GyreClient {
         let nodes = report.entries.map(\.node) + report.readers
         // It is safe to drop the error, because node IDs can be shown in place of names.
         let members = (try? await self.members(with: nodes, until: deadline)) ?? []
-        return try Explanation(report, of: name, members: members)
+        var now = WallTime(milliseconds: 0)
+        for heads in report.entries.compactMap(\.inspection?.heads) {
+            // It is safe to drop the error, because the replicas' states are useful without the mark for expiry.
+            now = max(now, (try? await self.expiryTime(for: .found(record: heads), timeout: timeout)) ?? now)
+        }
+        return try Explanation(report, of: name, members: members, at: now)
     }
 }

@@ -31,7 +31,7 @@ extension Explanation {
             ("hints_waiting", .integer(Int64(node.hintsWaiting))), ("corrupt", .bool(node.isCorrupt)),
             ("dots", .list(node.siblings.map { .text($0.dot) })),
             ("leaf_sum", node.leafSum.map { .text(hexadecimal($0)) } ?? .null), ("behind", .bool(node.isBehind)),
-            ("ballots", .list(node.ballots.map(Self.json))),
+            ("expired", .bool(node.isExpired)), ("ballots", .list(node.ballots.map(Self.json))),
         ])
     }
 

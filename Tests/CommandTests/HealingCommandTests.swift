@@ -46,7 +46,7 @@ struct HealingCommandTests {
         #expect(
             Set(owner.keys) == [
                 "name", "node", "reachable", "role", "digest", "context", "siblings", "bytes", "hints_waiting",
-                "corrupt", "dots", "leaf_sum", "behind", "ballots",
+                "corrupt", "dots", "leaf_sum", "behind", "expired", "ballots",
             ])
         #expect(owner["role"] as? String == "primary" && owner["reachable"] as? Bool == true)
         #expect(owner["siblings"] as? Int == 1 && owner["hints_waiting"] as? Int == 0)

@@ -290,7 +290,7 @@ function showReplicas(place, { found, problem }) {
   title.append(badge(found.in_sync ? "in sync" : "not in sync", found.in_sync ? "good" : "wait"));
   const holds = (one) => !one.reachable ? badge("not responding", "bad") : one.corrupt ? badge("corrupt", "bad")
     : one.role !== "primary" ? "hints only" : one.behind ? badge("out of date", "wait")
-      : one.context === null ? "nothing" : one.siblings === 0 ? "tombstone" : counted(one.siblings, "version");
+      : one.context === null ? "nothing" : one.expired ? "expired" : one.siblings === 0 ? "tombstone" : counted(one.siblings, "version");
   table(place, [
     ["node", (one) => one.name], ["contents", holds], ["size", (one) => one.digest ? bytes(one.bytes) : "–", "number"],
     ["pending hints", (one) => count(one.hints_waiting), "number"], ["digest", (one) => one.digest ? one.digest.slice(0, 8) : "–", "number data"],

@@ -27,7 +27,8 @@ extension Node: CheckpointHost {
 
     func checkpointContents() -> (forest: MerkleForest, documents: [CheckpointDocument]) {
         let forest = self.trees.storedForest
-        var documents: [CheckpointDocument] = [(.usage, self.usage.table.document { forest.root(of: $0) })]
+        let usage = self.usage.table.document(mayCountNotes: self.hasAdoptedCurrent) { forest.root(of: $0) }
+        var documents: [CheckpointDocument] = [(.usage, usage)]
         // An earlier document must not remain. It would be valid again if its roots recurred.
         documents.append((.bucketLeaves, self.trees.buckets.document { forest.root(of: $0) } ?? ByteBuffer()))
         return (forest, documents)

@@ -103,7 +103,8 @@ extension Node {
         return StatusReport(
             me: self.me, cluster: self.options.cluster, members: members,
             partitionCount: UInt32(self.options.partitionCount), replicas: UInt8(self.quorum.replicas),
-            ringEpoch: self.ringEpoch, ringHash: self.ring.hash, keys: figures.keys, diskBytes: figures.diskBytes,
+            ringEpoch: self.ringEpoch, ringHash: self.ring.hash,
+            keys: figures.keys - min(figures.keys, self.usage.table.restoreNotes), diskBytes: figures.diskBytes,
             hints: self.handoff.backlogs(figures.hints, self), counters: counters)
     }
 }

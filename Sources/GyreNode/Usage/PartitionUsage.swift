@@ -68,6 +68,8 @@ struct PartitionUsage: Sendable {
 
     /// The rows, sorted by bucket. A row is removed when it has no bytes.
     var rows: [Row] = []
+    /// The number of pages of `RestoreNote`s. The rows count them as keys, because a listing finds them.
+    var restoreNotes = 0
     /// The `Mixed` records, by digest.
     var mixed: [UInt64: Mixed] = [:]
     /// The largest keys, in descending order of size.
@@ -114,7 +116,12 @@ struct PartitionUsage: Sendable {
         self.unrank(name)
     }
 
+    private static let notesBucket = ByteBuffer(string: RestoreNoteKeys.bucket)
+
+    var hasNotesBucket: Bool { self.search(Self.notesBucket).isFound || self.restoreNotes > 0 }
+
     private mutating func count(_ name: ObjectName, _ footprint: Footprint, isOver: Bool, in row: Int, sign: Int) {
+        if name.bucket == Self.notesBucket, RestoreNote.isPage(name) { self.restoreNotes += sign }
         self.rows[row].usage.bytes += sign * (Int(footprint.bytes) + name.bucket.readableBytes + name.key.readableBytes)
         guard !isOver, !footprint.hasMixedEnds else { return }
         self.rows[row].usage.count(name.token, expires: footprint.end != .max, sign: sign)

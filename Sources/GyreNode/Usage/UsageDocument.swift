@@ -12,11 +12,14 @@ import NIOCore
 /// next start. It is therefore safe even if another program version has changed the store since.
 extension UsageTable {
     private static let version: UInt8 = 1
+    /// The version that adds the number of restore notes to each partition.
+    private static let versionWithNotes: UInt8 = 2
 
     /// Encodes the table. `root` returns the root of a partition's tree, or nil if it has none.
-    func document(root: (Int) -> UInt64?) -> ByteBuffer {
+    func document(mayCountNotes: Bool, root: (Int) -> UInt64?) -> ByteBuffer {
+        let countsNotes = mayCountNotes && self.partitions.contains { $0?.hasNotesBucket == true }
         var writer = ByteWriter()
-        writer.writeInteger(Self.version)
+        writer.writeInteger(countsNotes ? Self.versionWithNotes : Self.version)
         writer.writeVarint(UInt64(self.shape.partitionCount))
         writer.writeVarint(self.soonest)
         writer.writeVarint(self.place.ending.rawValue)
@@ -27,6 +30,7 @@ extension UsageTable {
             writer.writeVarint(UInt64(partition))
             writer.writeInteger(root)
             usage.encode(into: &writer)
+            if countsNotes { writer.writeVarint(UInt64(clamping: usage.restoreNotes)) }
         }
         return writer.finish()
     }
@@ -34,7 +38,8 @@ extension UsageTable {
     /// Loads the partitions whose root is unchanged from a document. An invalid document leaves the table unchanged.
     mutating func read(_ document: ByteBuffer, root: (Int) -> UInt64?) throws(DecodeError) {
         var rest = ByteReader(document)
-        guard try rest.readFixed(as: UInt8.self) == Self.version,
+        let version = try rest.readFixed(as: UInt8.self)
+        guard version == Self.version || version == Self.versionWithNotes,
             try rest.readVarint() == UInt64(self.shape.partitionCount)
         else { throw .invalid(field: "usage version") }
         var read = UsageTable(shape: self.shape)
@@ -45,8 +50,13 @@ extension UsageTable {
         while rest.readableBytes > 0 {
             let partition = try rest.readNumber(below: self.shape.partitionCount)
             let isTrue = try rest.readFixed(as: UInt64.self) == root(partition)
-            let usage = try PartitionUsage(decoding: &rest)
-            if isTrue { read.set(partition, to: usage) }
+            var usage = try PartitionUsage(decoding: &rest)
+            if version == Self.versionWithNotes {
+                usage.restoreNotes = try rest.readNumber(below: PartitionUsage.numberMax)
+            }
+            guard isTrue else { continue }
+            read.set(partition, to: usage)
+            if version == Self.version, usage.hasNotesBucket { read.want(partition) }
         }
         self = read
     }
@@ -54,7 +64,7 @@ extension UsageTable {
 
 extension PartitionUsage {
     /// The limit on decoded counts. Real counts are far below it, and sums of such numbers cannot overflow.
-    private static let numberMax = 1 << 46
+    fileprivate static let numberMax = 1 << 46
 
     fileprivate func encode(into writer: inout ByteWriter) {
         writer.writeVarint(UInt64(self.rows.count))

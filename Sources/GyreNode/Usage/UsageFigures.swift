@@ -13,6 +13,8 @@ package struct NodeUsage: Sendable {
     package var marks: [Int: UInt64] = [:]
     /// The number of owned partitions that are omitted because they have not been counted yet.
     package var uncounted = 0
+    /// The number of keys in `buckets` that are pages of restore notes.
+    package var restoreNotes = 0
 }
 
 /// The key statistics that the shell reports to operators.
@@ -33,6 +35,7 @@ extension Node {
                     found.buckets[bucket, default: Usage()].add(usage)
                     mark &+= usage.mark
                 }
+            if isKnown { found.restoreNotes += self.usage.table.partitions[partition]?.restoreNotes ?? 0 }
             if isKnown { found.marks[partition] = mark } else { found.uncounted += 1 }
         }
         return found

@@ -35,6 +35,9 @@ struct UsageTable: Sendable {
         self.wanted = (0..<shape.partitionCount).reversed()
     }
 
+    /// The number of pages of `RestoreNote`s in the partitions that have been counted.
+    var restoreNotes: UInt64 { UInt64(clamping: self.partitions.reduce(0) { $0 + ($1?.restoreNotes ?? 0) }) }
+
     // MARK: - Whole partitions
 
     /// Sets the counts of a partition, and cancels its scan.

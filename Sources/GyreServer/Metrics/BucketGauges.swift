@@ -23,6 +23,8 @@ struct BucketGauges {
         for (name, usage) in found.largest(Self.countMax) {
             sums[Array(BucketScope.text(of: name).utf8), default: Usage()].add(usage)
         }
+        let notesBucket = Array(RestoreNoteKeys.bucket.utf8)
+        sums[sums[notesBucket] == nil ? [] : notesBucket]?.keys -= found.restoreNotes
         // Report nothing while partitions are uncounted, because a partial count would look like data loss.
         if found.uncounted > 0 { sums = [:] }
         for (name, gauge) in self.gauges where sums[name] == nil {

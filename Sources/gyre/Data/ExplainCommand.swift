@@ -64,6 +64,7 @@ struct ExplainCommand: AsyncParsableCommand {
         if node.isCorrupt { return "corrupt" }
         if node.context == nil { return "nothing" }
         if node.isBehind, !isInSync { return "behind" }
+        if node.isExpired { return "expired" }
         let kind = Collection.Kind.allCases.first { kind in
             node.siblings.allSatisfy { $0.contentType == "\(kind.contentType)" }
         }
