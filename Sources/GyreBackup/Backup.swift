@@ -74,6 +74,7 @@ package struct Backup: Sendable {
         try BucketRecord.encode(try await self.client.bucketRecords(), into: &buckets)
         let access = self.options.wantsUsers ? try await UserBackup(of: self.client, self.meter) : nil
         copy.receipt.auth = access?.mode.text
+        copy.receipt.omitsUsers = access != nil && access?.users == nil
         copy.receipt.users = access?.users.map { UInt64($0.count { !$0.rights.isRemoved }) }
         let elapsed = (ContinuousClock.now - copy.began) / .milliseconds(1)
         var receipt = copy.receipt
@@ -106,18 +107,22 @@ package struct Backup: Sendable {
                         + "the nodes that are down, or back up to a directory")
             }
             let owner = first.clusterID?.description ?? BackupNames.noOwner
+            let history = try BackupHistory(of: destination)
             let base = BackupBase(
-                destination: destination, owner: owner, meter: self.meter, kmsKey: self.location.s3Options.kmsKey)
+                destination: destination, owner: owner, meter: self.meter, kmsKey: self.location.s3Options.kmsKey,
+                latest: history.latest(of: owner))
             let manifest = try base.load(partitionCount: Int(first.reports[0].partitionCount), at: first.clock)
             var copy = ClusterCopy(
                 client: self.client, destination: destination, clusterID: first.clusterID, base: manifest,
-                meter: self.meter)
+                checkpointName: base.checkpointName, meter: self.meter)
             let status = try await self.claimName(in: destination, for: owner, copy)
             let marker = "\(BackupNames.backup(at: status.clock))/\(BackupNames.marker(of: owner))"
             let lockSupport = try locks.support(probing: marker)
             if lockSupport == .fixed { copy.base = Manifest(partitionCount: manifest.partitionCount) }
             do {
-                return (try await copy.run(status), lockSupport)
+                var result = try await copy.run(status)
+                result.receipt.takenAfter = history.names(after: result.receipt)
+                return (result, lockSupport)
             } catch let error as BackupError where error.damagedFile != nil && restarts < Self.restartsMax {
                 base.warn(ofDamage: error)
                 restarts += 1

@@ -6,11 +6,16 @@ struct BackupBase {
     let meter: any BackupMeter
     /// The KMS key that must have encrypted the files that are reused, if any.
     var kmsKey: String?
+    /// The backup that the cluster took last.
+    let latest: BackupReceipt?
+
+    /// The name of the only checkpoint that is safe to use. An older one may list files whose deletion is in flight.
+    var checkpointName: String { BackupNames.checkpoint(of: self.owner, after: self.latest?.backup) }
 
     /// Returns the base's manifest without its damaged files, or an empty manifest if there is no base. `now` is the
     /// cluster time.
     func load(partitionCount: Int, at now: UInt64) throws(BackupError) -> Manifest {
-        guard try self.hasWantedKey() else { return Manifest(partitionCount: partitionCount) }
+        guard self.hasWantedKey else { return Manifest(partitionCount: partitionCount) }
         let present = try self.destination.dataFiles()
         var base = try self.checkpoint(among: present)
         if base == nil { base = try self.newestManifest(upTo: BackupNames.backup(at: now)) }
@@ -21,7 +26,7 @@ struct BackupBase {
             do throws(BackupError) {
                 manifest.tags[file.name] = try self.destination.check(file, tag: manifest.tags[file.name], in: present)
             } catch {
-                guard !error.isStoreFailure else { throw error }
+                guard !error.isStoreFailure || error.isArchived else { throw error }
                 self.warn(ofDamage: error)
                 manifest.drop(BackupNames.path(ofDataFile: file.name))
             }
@@ -31,18 +36,17 @@ struct BackupBase {
 
     /// Warns about a damaged earlier backup. The damage does not prevent a new backup.
     func warn(ofDamage error: BackupError) {
-        self.meter.warn(
-            "\(error). Its keys are being copied again. Older backups that need this file cannot be restored.")
+        let effect = error.isArchived ? "can be restored only after you have retrieved it" : "cannot be restored"
+        self.meter.warn("\(error). Its keys are being copied again. Older backups that need this file \(effect).")
     }
 
-    private func hasWantedKey() throws(BackupError) -> Bool {
-        guard let wanted = self.kmsKey else { return true }
-        let newest = try self.destination.newest { $0.owner == self.owner }
-        return newest.map { $0.receipt.kmsKey == wanted } ?? true
+    private var hasWantedKey: Bool {
+        guard let wanted = self.kmsKey, let latest = self.latest else { return true }
+        return latest.kmsKey == wanted
     }
 
     private func checkpoint(among present: [String: StoredFile]) throws(BackupError) -> Manifest? {
-        let name = BackupNames.checkpoint(of: self.owner)
+        let name = self.checkpointName
         guard present[name]?.isArchived == false else { return nil }
         let path = BackupNames.path(ofDataFile: name)
         do throws(BackupError) {

@@ -54,8 +54,7 @@ extension BackupDestination {
             try self.store.remove(receiptPath)
             throw error
         }
-        // The backup is complete even if these removals fail. `Rotation` removes the checkpoint or reports the failure.
+        // The backup is complete even if this removal fails.
         try? self.store.remove("\(folder)/\(BackupNames.marker(of: receipt.owner))")
-        try? self.store.remove(BackupNames.path(ofDataFile: BackupNames.checkpoint(of: receipt.owner)))
     }
 }

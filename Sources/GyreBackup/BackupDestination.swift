@@ -60,7 +60,7 @@ package struct BackupDestination: Sendable {
         return nil
     }
 
-    /// Returns `name` if that backup exists, or the newest backup if `name` is nil.
+    /// Returns `name` if that backup exists, or the last name if `name` is nil.
     package func chosen(_ name: String?) throws(BackupError) -> String {
         if let name, BackupNames.isBackup(name), (try? self.store.has(BackupNames.receipt, in: name)) ?? false {
             return name
@@ -119,7 +119,7 @@ package struct BackupDestination: Sendable {
         try self.checkSize(of: file, in: present)
         guard present[file.name]?.isArchived != true else {
             let path = BackupNames.path(ofDataFile: file.name)
-            throw BackupError("\(self.path)/\(path) is in an archive storage class", damagedFile: path)
+            throw BackupError("\(self.path)/\(path) is in an archive storage class", archivedFile: path)
         }
         let found = present[file.name]?.tag
         if found == nil || found != tag { try self.checkHash(of: file) }

@@ -7,8 +7,8 @@ package struct BackupError: Error, CustomStringConvertible {
     static let unexpectedResponse = BackupError("a node sent an unexpected response")
 
     package let description: String
-    /// The path in the destination of a file that is missing, truncated or corrupt, if that is the cause.
-    private(set) var damagedFile: String?
+    /// The path in the destination of a file that is missing, truncated, corrupt or listed as archived, if that is the cause.
+    package private(set) var damagedFile: String?
     /// How an object store failed or refused a request, if that is the cause.
     private(set) var storeFault: S3Error.Kind?
 
@@ -23,6 +23,12 @@ package struct BackupError: Error, CustomStringConvertible {
     init(_ description: String, damagedFile: String) {
         self.description = description
         self.damagedFile = damagedFile
+    }
+
+    /// Explains that a file of the destination must be retrieved from an archive before it can be read.
+    init(_ description: String, archivedFile: String) {
+        self.init(description, damagedFile: archivedFile)
+        self.storeFault = .archived
     }
 
     /// Wraps the failure of a file operation.

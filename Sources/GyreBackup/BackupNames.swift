@@ -45,7 +45,12 @@ enum BackupNames {
     static func marker(of owner: String) -> String { owner + ".unfinished" }
 
     /// The name of the manifest of an unfinished backup, in the folder of data files.
-    static func checkpoint(of owner: String) -> String { owner + Self.checkpointSuffix }
+    ///
+    /// It includes the name of the cluster's latest complete backup. The next complete backup thereby makes the
+    /// checkpoint obsolete, even if a delayed request stores it later.
+    static func checkpoint(of owner: String, after latest: String?) -> String {
+        owner + (latest.map { "-\($0)" } ?? "") + Self.checkpointSuffix
+    }
 
     /// The name of a data file: `OWNER-BACKUP-HASH`, followed by `.records` or `.keys`.
     static func dataFile(_ kind: DataFileKind, owner: String, backup: String, hash: String) -> String {
@@ -61,9 +66,9 @@ enum BackupNames {
     /// The owner of a data file or checkpoint; nil for any other name. The files of formats 1 to 6 have `noOwner`.
     static func owner(ofFile name: String) -> String? {
         if Self.partition(ofFile: name) != nil { return Self.noOwner }
-        let isCheckpoint = name.hasSuffix(Self.checkpointSuffix)
-        let start = isCheckpoint ? name.dropLast(Self.checkpointSuffix.count) : Self.start(ofDataFile: name)
-        guard let start, Self.isHexadecimal(start, digits: 16) else { return nil }
+        guard let start = Self.start(ofCheckpoint: name) ?? Self.start(ofDataFile: name),
+            Self.isHexadecimal(start, digits: 16)
+        else { return nil }
         return String(start)
     }
 
@@ -83,6 +88,14 @@ enum BackupNames {
         if Self.owner(ofFile: String(stem)) != nil { return Self.partition(ofFile: String(stem)) == nil }
         guard let parts = Self.parts(stem), parts.count == 2 else { return false }
         return Self.isBackup(parts[0]) && !parts[1].isEmpty && parts[1].utf8.allSatisfy(Self.isDigit)
+    }
+
+    /// The part `START` of a name of the form `START.checkpoint` or `START-BACKUP.checkpoint`; nil for any other name.
+    private static func start(ofCheckpoint name: String) -> Substring? {
+        guard name.hasSuffix(Self.checkpointSuffix) else { return nil }
+        let parts = name.dropLast(Self.checkpointSuffix.count)
+            .split(separator: "-", maxSplits: 1, omittingEmptySubsequences: false)
+        return parts.dropFirst().allSatisfy { Self.isBackup($0) } ? parts.first : nil
     }
 
     /// The part `START` of a name of the form `START-BACKUP-HASH.keys` or `.records`; nil for any other name.

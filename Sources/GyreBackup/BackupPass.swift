@@ -24,6 +24,8 @@ struct BackupPass: Sendable {
     /// The names of the members, for messages.
     let names: [NodeID: String]
     let meter: any BackupMeter
+    /// False while the cluster can return to the previous release, which cannot read indexes with expiries.
+    var recordsExpiries = true
 
     func run() async throws -> Outcome {
         let source = WatchedSource(self.source)
@@ -69,7 +71,9 @@ struct BackupPass: Sendable {
     ) async throws
         -> Outcome
     {
-        let copy = PartitionCopy(earlier, from: source, to: self.writer, shape: shape, salt: self.salt)
+        let copy = PartitionCopy(
+            earlier, from: source, to: self.writer, shape: shape, salt: self.salt, recordsExpiries: self.recordsExpiries
+        )
         let owners = self.source.owners(of: earlier.partition)
         var failures: [NodeID: GyreError] = [:]
         // Most records come from the first owner asked, so rotate the first owner across partitions.

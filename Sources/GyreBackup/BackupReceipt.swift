@@ -6,10 +6,10 @@ import NIOCore
 
 /// The metadata of a backup, stored as `receipt.json`.
 package struct BackupReceipt: Codable, Hashable, Sendable {
-    /// The format that this code writes, and the newest that it reads. docs/internals/storage-format.md lists the formats.
-    static let formatVersion = 7
+    /// The newest format, which a backup has if it records expiries. docs/internals/storage-format.md lists the formats.
+    static let formatVersion = 8
     /// The first format in which partitions share files.
-    private static let firstFormatWithManifest = 7
+    static let firstFormatWithManifest = 7
 
     /// The version of the format.
     package var format = 1
@@ -23,7 +23,7 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     package var beganMilliseconds: UInt64
     /// The end time, in milliseconds since 1970-01-01T00:00Z.
     package var endedMilliseconds: UInt64 = 0
-    /// The number of keys.
+    /// The number of keys that had a value at the start.
     package var keys: UInt64 = 0
     /// The total size of the keys' records.
     package var bytes: UInt64 = 0
@@ -56,6 +56,10 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     var isStrictBySize: Bool?
     /// The KMS key with which the store was asked to encrypt the backup's files.
     var kmsKey: String?
+    /// The cluster's backups that existed at the start although their names are later; nil if there were none.
+    var takenAfter: [String]?
+    /// Whether the users were wanted, but could not be read. This field is not stored in the receipt.
+    var omitsUsers = false
     /// The older backups that were deleted after this backup. This field is not stored in the receipt.
     package var deletedBackups: [String] = []
 
@@ -63,6 +67,13 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     package var isConsistent: Bool {
         get { self.consistent ?? false }
         set { self.consistent = newValue }
+    }
+
+    /// Why a backup that has just been stored does not count as a success; nil if it does.
+    package var shortcoming: String? {
+        let faults = [self.isConsistent ? nil : "may not be consistent", self.omitsUsers ? "lacks the users" : nil]
+        let text = faults.compactMap { $0 }.joined(separator: " and ")
+        return text.isEmpty ? nil : "backup \(self.backup) is stored, but \(text)"
     }
 
     var hasManifest: Bool { self.format >= Self.firstFormatWithManifest }
@@ -87,6 +98,7 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
         case isRedisStrict = "strict_redis"
         case isStrictBySize = "strict_by_size"
         case kmsKey = "kms_key"
+        case takenAfter = "taken_after"
     }
 
     /// The receipt as JSON, for `--json` and for `receipt.json`.
@@ -103,6 +115,7 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
             ("strict_redis", self.isRedisStrict.map(JSONText.bool)),
             ("strict_by_size", self.isStrictBySize.map(JSONText.bool)),
             ("kms_key", self.kmsKey.map(JSONText.text)),
+            ("taken_after", self.takenAfter.map { JSONText.list($0.map(JSONText.text)) }),
         ]
         return .object(
             [

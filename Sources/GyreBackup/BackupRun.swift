@@ -267,14 +267,15 @@ package final class BackupRun: Sendable {
         self.meter.warn("the backup is complete, but could not be recorded for 'gyre jobs': \(error.message)")
     }
 
-    /// Reports a stored backup. Only a consistent one counts as a success, and a failed cleanup is reported after it.
+    /// Reports a stored backup. Only a consistent one counts as a success, and other failures are reported after it.
     private func reportResult(of receipt: BackupReceipt, cleanupFailure: CleanupFailure?) async {
         if receipt.isConsistent { await self.deliver(self.notice(.succeeded)) }
-        guard !receipt.isConsistent || cleanupFailure != nil else { return }
+        guard let problem = cleanupFailure?.description ?? receipt.shortcoming else { return }
         var notice = self.notice(.failed)
         notice.elapsedMilliseconds = Self.milliseconds(in: self.elapsed)
-        notice.defect = receipt.isConsistent ? .cleanup : .inconsistent
-        notice.reason = self.reason(cleanupFailure?.description ?? "backup \(receipt.backup) may not be consistent")
+        if cleanupFailure != nil { notice.defect = .cleanup }
+        if !receipt.isConsistent { notice.defect = .inconsistent }
+        notice.reason = self.reason(problem)
         await self.deliver(notice)
     }
 

@@ -43,6 +43,7 @@ package struct BackupVerifier {
     private mutating func checkKeys(of backup: StoredBackup, hashingSeparateFilesOf present: [String: StoredFile]?)
         throws(BackupError)
     {
+        let began = backup.began
         var keys: UInt64 = 0
         switch backup.layout {
         case .shared(let manifest):
@@ -50,7 +51,7 @@ package struct BackupVerifier {
             var scan = RecordScan(IndexReader(backup.destination, backup.layout)) { _, object in
                 object.place.map { !skipped.contains($0.file) } ?? false
             }
-            while let partition = try scan.next() { keys += try Self.check(partition) }
+            while let partition = try scan.next() { keys += try Self.check(partition, at: began) }
             self.checked.formUnion(manifest.files.values.map(\.name))
         case .separate(let names):
             let partitions = names.indices.filter { self.separateKeys[names[$0]] == nil }
@@ -64,7 +65,7 @@ package struct BackupVerifier {
                     guard let bytes = present?[file.name]?.bytes else { continue }
                     try self.checkHash(of: Manifest.File(name: file.name, bytes: bytes), in: backup.destination)
                 }
-                self.separateKeys[names[number]] = try Self.check(partition)
+                self.separateKeys[names[number]] = try Self.check(partition, at: began)
             }
             for name in names { keys += self.separateKeys[name, default: 0] }
         }
@@ -76,9 +77,9 @@ package struct BackupVerifier {
     }
 
     /// Reads the selected records, and returns the number of keys in the partition.
-    private static func check(_ partition: SelectedRecords) throws(BackupError) -> UInt64 {
+    private static func check(_ partition: SelectedRecords, at time: WallTime) throws(BackupError) -> UInt64 {
         for batch in partition.batches() { _ = try partition.records(of: batch) }
-        return UInt64(partition.index.objects.count { $0.object.hasValue && $0.name.bucket != SegmentID.bucket })
+        return partition.index.keyCount(at: time)
     }
 
     private mutating func checkHash(of file: Manifest.File, in destination: BackupDestination) throws(BackupError) {

@@ -65,21 +65,26 @@ final class BackupWriter: Sendable {
 
     let destination: BackupDestination
     let fileBytes: Int
+    /// When the backup began.
+    let began: WallTime
     private let owner: String
     private let backup: String
+    private let checkpointName: String
     private let state: Mutex<State>
     /// Held while a checkpoint is stored, so that an older one never replaces a newer one.
     private let checkpointLock = Mutex(())
 
     /// Creates a writer that starts from the manifest `base`, whose files must all be intact.
     init(
-        _ destination: BackupDestination, owner: String, backup: String, base: Manifest,
+        _ destination: BackupDestination, owner: String, began: WallTime, base: Manifest, checkpointName: String,
         fileBytes: Int = BackupWriter.standardFileBytes
     ) {
         self.destination = destination
         self.fileBytes = fileBytes
         self.owner = owner
-        self.backup = backup
+        self.began = began
+        self.backup = BackupNames.backup(at: began.milliseconds)
+        self.checkpointName = checkpointName
         self.state = Mutex(State(manifest: base))
     }
 
@@ -111,7 +116,7 @@ final class BackupWriter: Sendable {
 
     /// Reuses an index that is already in a data file.
     func keep(_ index: PartitionIndex, at place: Manifest.Index) {
-        let summary = PartitionSummary(of: index, at: place)
+        let summary = PartitionSummary(of: index, at: place, began: self.began)
         let buckets = index.buckets
         self.state.withLock { state in
             state.summaries[index.partition] = summary
@@ -194,7 +199,7 @@ final class BackupWriter: Sendable {
                 state.writtenBytesAtCheckpoint = state.writtenBytes
                 return state.settledManifest()
             }
-            let path = BackupNames.path(ofDataFile: BackupNames.checkpoint(of: self.owner))
+            let path = BackupNames.path(ofDataFile: self.checkpointName)
             try self.destination.store.write(manifest.encoded, to: path)
         }
     }

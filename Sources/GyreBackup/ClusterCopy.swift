@@ -25,6 +25,7 @@ struct ClusterCopy: Sendable {
     let destination: BackupDestination
     let clusterID: ClusterID?
     var base: Manifest
+    let checkpointName: String
     let meter: any BackupMeter
 
     /// Copies the keys. `status` supplies the start time of the backup. If the copy fails because a data file is
@@ -33,12 +34,13 @@ struct ClusterCopy: Sendable {
         var receipt = BackupReceipt(
             backup: BackupNames.backup(at: status.clock), cluster: status.reports[0].cluster, nodes: status.nodeNames,
             beganMilliseconds: status.clock)
-        receipt.format = BackupReceipt.formatVersion
         receipt.clusterID = self.clusterID?.description
         let strictness = status.reports.compactMap(StrictnessFigures.init)
         receipt.isRedisStrict = strictness.contains(where: \.isRedisStrict)
         var result = Result(receipt: receipt, manifest: self.base)
-        let writer = BackupWriter(self.destination, owner: receipt.owner, backup: receipt.backup, base: self.base)
+        let writer = BackupWriter(
+            self.destination, owner: receipt.owner, began: WallTime(milliseconds: status.clock), base: self.base,
+            checkpointName: self.checkpointName)
         do {
             try await self.copyCut(to: writer, status, &result)
             try Compaction(writer: writer).run()
@@ -53,6 +55,9 @@ struct ClusterCopy: Sendable {
     private func finish(_ writer: BackupWriter, _ result: inout Result) throws(BackupError) {
         result.manifest = try writer.finish()
         let summaries = writer.summaries.values
+        result.receipt.format =
+            summaries.contains(where: \.hasExpiries)
+            ? BackupReceipt.formatVersion : BackupReceipt.firstFormatWithManifest
         result.receipt.keys = summaries.reduce(0) { $0 + $1.keys }
         result.receipt.bytes = summaries.reduce(0) { $0 + $1.bytes }
         result.receipt.bytesWritten = writer.writtenBytes
@@ -70,7 +75,9 @@ struct ClusterCopy: Sendable {
         var names: [NodeID: String] = [:]
         for member in status.members { names[member.node] = member.name }
         let salt = MerkleSalt(cluster: status.reports[0].cluster)
-        return BackupPass(source: source, writer: writer, salt: salt, names: names, meter: self.meter)
+        return BackupPass(
+            source: source, writer: writer, salt: salt, names: names, meter: self.meter,
+            recordsExpiries: status.hasAdoptedCurrent)
     }
 
     // MARK: - The cut

@@ -15,6 +15,9 @@ extension ClusterStatus {
     /// The cluster's ID; nil if it was migrated and has not received one yet.
     var clusterID: ClusterID? { self.reports.lazy.compactMap(\.clusterID).first }
 
+    /// Whether the cluster can no longer return to the previous release.
+    var hasAdoptedCurrent: Bool { self.members.contains(where: \.hasAdoptedCurrent) }
+
     /// The IDs of all nodes, including removed ones, in the form that a receipt stores.
     var nodeNames: [String] { self.members.map { "\($0.node)" } }
 }

@@ -35,6 +35,19 @@ struct NotePages: Sendable {
         }
     }
 
+    /// Counts the selected keys that have notes. No restore of `backup` can remove more keys than that.
+    static func countKeys(_ requests: RestoreRequests, of backup: StoredBackup, _ selection: KeySelection) async throws
+        -> UInt64
+    {
+        var count: UInt64 = 0
+        try await sideBySide(Array(0..<backup.layout.partitionCount), atOnce: 16) { partition -> Int in
+            Set(try await NotePages(requests, partition: partition).notes.map(\.name)).count(where: selection.has)
+        } done: {
+            count += UInt64($0)
+        }
+        return count
+    }
+
     /// Writes the pages that have changed. The pages need not be written atomically: a note stays valid forever, so any
     /// mix of old and new pages is safe.
     func write(_ notes: some Sequence<RestoreNote>) async throws {

@@ -19,6 +19,7 @@ final class PartitionCopy {
     private let shape: MerkleShape
     private let salt: MerkleSalt
     private let earlier: PartitionIndex
+    private let recordsExpiries: Bool
 
     /// The objects of the earlier backup whose files are still intact, by name.
     private var known: [ObjectName: KeptObject] = [:]
@@ -43,8 +44,9 @@ final class PartitionCopy {
     /// Starts from the partition's index in an earlier backup, which may be empty.
     init(
         _ earlier: PartitionIndex, from source: any BackupSource, to writer: BackupWriter, shape: MerkleShape,
-        salt: MerkleSalt
+        salt: MerkleSalt, recordsExpiries: Bool
     ) {
+        self.recordsExpiries = recordsExpiries
         self.source = source
         self.writer = writer
         self.shape = shape
@@ -93,7 +95,8 @@ final class PartitionCopy {
             index.objects = self.stored.sorted { $0.key < $1.key }.map { (name: $0.key, object: $0.value) }
             try self.writer.add(index)
         }
-        return UInt64(self.stored.count { $0.value.hasValue && $0.key.bucket != SegmentID.bucket })
+        return UInt64(
+            self.stored.count { $0.value.hasValue(at: self.writer.began) && $0.key.bucket != SegmentID.bucket })
     }
 
     // MARK: - Asking an owner
@@ -198,7 +201,7 @@ final class PartitionCopy {
         var conflicts: [RecordEntry] = []
         for entry in entries {
             let siblings = try Siblings(encoded: entry.record)
-            let object = KeptObject(entry, siblings)
+            let object = KeptObject(entry, siblings, recordsExpiry: self.recordsExpiries)
             let stored = self.stored[entry.name]
             guard stored?.digest != object.digest else { continue }
             incoming.append((entry, siblings, object))
@@ -213,7 +216,7 @@ final class PartitionCopy {
             var siblings = siblings
             siblings.merge(try Siblings(encoded: other))
             let merged = NamedRecord(name: entry.name, record: siblings.encoded)
-            self.stage(merged, as: KeptObject(merged, siblings))
+            self.stage(merged, as: KeptObject(merged, siblings, recordsExpiry: self.recordsExpiries))
         }
         if self.stagedBytes >= self.writer.runBytes { try self.writeStaged() }
     }

@@ -55,14 +55,19 @@ struct KeptObject: Hashable, Sendable {
     var digest: UInt64
     /// The location of the record; nil if `kind` is `omitted`.
     var place: RecordPlace?
+    /// When the last value of a key expires; nil if it never does, or if the entry was made before backup format 8.
+    var expiry: WallTime?
 
     /// Whether the object has a value, which a restore writes.
     var hasValue: Bool { self.kind == .value || self.kind == .longList }
+
+    /// Whether the object has a value that is not known to have expired at `time`.
+    func hasValue(at time: WallTime) -> Bool { self.hasValue && self.expiry.map { $0 > time } ?? true }
 }
 
 extension KeptObject {
     /// Describes a record that has no location in a data file yet. `siblings` is the decoded record.
-    init(_ entry: NamedRecord, _ siblings: Siblings) {
+    init(_ entry: NamedRecord, _ siblings: Siblings, recordsExpiry: Bool) {
         self.digest = RecordDigest(of: entry.record, name: entry.name).rawValue
         if RestoreNote.isPage(entry.name) {
             self.kind = .omitted
@@ -70,6 +75,10 @@ extension KeptObject {
             self.kind = .tombstone
         } else {
             self.kind = siblings.versions.segments.isEmpty ? .value : .longList
+            if recordsExpiry, entry.name.bucket != SegmentID.bucket, siblings.versions.allSatisfy({ $0.expiry != nil })
+            {
+                self.expiry = siblings.versions.compactMap(\.expiry).max()
+            }
         }
     }
 }
@@ -80,6 +89,8 @@ struct PartitionIndex: Sendable {
     /// "GYRB".
     private static let magic: UInt32 = 0x4759_5242
     private static let version: UInt8 = 4
+    /// The version in which each value also has its expiry. Other indexes keep `version`, which 0.26.0 can read.
+    private static let versionWithExpiries: UInt8 = 5
     /// The index versions used by backup formats 1 to 6, in which each index has its own file. They all have the same
     /// layout.
     private static let separateVersions: ClosedRange<UInt8> = 1...3
@@ -101,10 +112,13 @@ struct PartitionIndex: Sendable {
         self.partition = partition
     }
 
+    var hasExpiries: Bool { self.objects.contains { $0.object.expiry != nil } }
+
     var encoded: ByteBuffer {
+        let hasExpiries = self.hasExpiries
         var out = ByteWriter()
         out.writeInteger(Self.magic)
-        out.writeInteger(Self.version)
+        out.writeInteger(hasExpiries ? Self.versionWithExpiries : Self.version)
         out.writeInteger(UInt32(self.partitionCount))
         out.writeInteger(UInt32(self.partition))
         out.writeVarint(UInt64(self.objects.count))
@@ -114,6 +128,7 @@ struct PartitionIndex: Sendable {
             out.writeInteger(object.digest)
             out.writeInteger(object.kind.rawValue)
             object.place?.encode(into: &out)
+            if hasExpiries, object.hasValue { out.writeVarint(object.expiry.map { max(1, $0.milliseconds) } ?? 0) }
         }
         return out.finish()
     }
@@ -121,7 +136,8 @@ struct PartitionIndex: Sendable {
     /// Decodes the format that `encoded` produces.
     init(decoding buffer: ByteBuffer) throws(DecodeError) {
         var reader = ByteReader(buffer)
-        try self.init(header: &reader, versions: Self.version...Self.version)
+        let version = try Self.version(decoding: &reader, among: Self.version...Self.versionWithExpiries)
+        try self.init(header: &reader)
         for _ in 0..<(try self.reserveObjects(countedBy: &reader)) {
             let name = try self.nextName(from: &reader)
             let digest = try reader.readFixed(as: UInt64.self)
@@ -133,6 +149,10 @@ struct PartitionIndex: Sendable {
                 guard let place = try RecordPlace.decode(from: &reader) else { throw .invalid(field: "place") }
                 object.place = place
             }
+            if version == Self.versionWithExpiries, object.hasValue {
+                let milliseconds = try reader.readVarint()
+                if milliseconds > 0 { object.expiry = WallTime(milliseconds: milliseconds) }
+            }
             self.objects.append((name, object))
         }
         try reader.requireEnd()
@@ -142,7 +162,8 @@ struct PartitionIndex: Sendable {
     /// store file sizes, so the sizes are set to 0.
     init(decodingSeparate buffer: ByteBuffer, withObjects: Bool = true) throws(DecodeError) {
         var reader = ByteReader(buffer)
-        try self.init(header: &reader, versions: Self.separateVersions)
+        _ = try Self.version(decoding: &reader, among: Self.separateVersions)
+        try self.init(header: &reader)
         let fileCount = try reader.readVarint()
         guard fileCount <= UInt64(Self.filesMax) else { throw .invalid(field: "files") }
         for position in 0..<Int(fileCount) {
@@ -160,9 +181,16 @@ struct PartitionIndex: Sendable {
         try reader.requireEnd()
     }
 
-    private init(header reader: inout ByteReader, versions: ClosedRange<UInt8>) throws(DecodeError) {
+    private static func version(decoding reader: inout ByteReader, among versions: ClosedRange<UInt8>)
+        throws(DecodeError) -> UInt8
+    {
         guard try reader.readFixed(as: UInt32.self) == Self.magic else { throw .invalid(field: "magic") }
-        guard versions.contains(try reader.readFixed(as: UInt8.self)) else { throw .invalid(field: "version") }
+        let version = try reader.readFixed(as: UInt8.self)
+        guard versions.contains(version) else { throw .invalid(field: "version") }
+        return version
+    }
+
+    private init(header reader: inout ByteReader) throws(DecodeError) {
         self.partitionCount = Int(try reader.readFixed(as: UInt32.self))
         self.partition = Int(try reader.readFixed(as: UInt32.self))
     }

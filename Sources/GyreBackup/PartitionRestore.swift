@@ -68,6 +68,7 @@ struct PartitionRestore: Sendable {
             (name, proofs, try await self.removal(of: name, provenBy: proofs))
         } done: { name, proofs, result in
             switch result {
+            case .success(true) where !self.job.backup.provesAbsence: report.spared += 1
             case .success(let isRemoved):
                 if isRemoved { report.removed += 1 }
                 notes[name]?.removeAll { proofs.contains($0) }
@@ -169,14 +170,14 @@ struct PartitionRestore: Sendable {
     }
 
     /// Removes a key if each of its versions has a note. A concurrent write is not in the delete's causal context, so
-    /// it survives.
+    /// it survives. If the backup may lack keys, this only reports whether the key would be removed.
     private func remove(_ name: ObjectName, provenBy notes: [RestoreNote]) async throws -> Bool {
         let found = try await self.requests.withRetries { try await self.requests.read(name) }
         let noted = Set(notes.map(\.fingerprint))
         guard !found.versions.isEmpty, noted.isSuperset(of: found.versions.map(RestoreNote.fingerprint)) else {
             return false
         }
-        guard !self.options.isDry else { return true }
+        guard !self.options.isDry, self.job.backup.provesAbsence else { return true }
         return try await self.requests.withRetries { try await self.requests.delete(name, found: found) }
     }
 }

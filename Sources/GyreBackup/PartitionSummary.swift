@@ -5,7 +5,9 @@ import NIOCore
 /// The statistics that a backup keeps for a partition after it has written the index.
 struct PartitionSummary: Sendable {
     let index: Manifest.Index
-    private(set) var keys: UInt64 = 0
+    let keys: UInt64
+    /// Whether the index needs backup format 8.
+    let hasExpiries: Bool
     /// The total size of the records that have a value.
     private(set) var bytes: UInt64 = 0
     /// How many bytes of each data file the partition uses, by file number. They include the index.
@@ -13,8 +15,10 @@ struct PartitionSummary: Sendable {
     private(set) var hasLongLists = false
     private(set) var segments: [SegmentID] = []
 
-    init(of contents: PartitionIndex, at index: Manifest.Index) {
+    init(of contents: PartitionIndex, at index: Manifest.Index, began: WallTime) {
         self.index = index
+        self.keys = contents.keyCount(at: began)
+        self.hasExpiries = contents.hasExpiries
         self.usedBytes[index.place.file] = UInt64(index.place.length)
         for (name, object) in contents.objects {
             guard let place = object.place else { continue }
@@ -22,16 +26,17 @@ struct PartitionSummary: Sendable {
             guard object.hasValue else { continue }
             self.bytes += UInt64(place.length)
             if object.kind == .longList { self.hasLongLists = true }
-            if name.bucket == SegmentID.bucket {
-                if let id = SegmentID(key: name.key) { self.segments.append(id) }
-            } else {
-                self.keys += 1
-            }
+            if name.bucket == SegmentID.bucket, let id = SegmentID(key: name.key) { self.segments.append(id) }
         }
     }
 }
 
 extension PartitionIndex {
+    /// The number of keys that have a value at `time`.
+    func keyCount(at time: WallTime) -> UInt64 {
+        UInt64(self.objects.count { $0.object.hasValue(at: time) && $0.name.bucket != SegmentID.bucket })
+    }
+
     /// The buckets that have at least one key with a value in this partition.
     var buckets: Set<ByteBuffer> {
         var buckets: Set<ByteBuffer> = []

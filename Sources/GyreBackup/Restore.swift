@@ -33,7 +33,10 @@ package struct Restore: Sendable {
     /// - Parameter onInterruption: receives the report so far if the restore fails after it has begun to write.
     /// - Throws: `NotInBackup` if a named bucket, key or prefix matches nothing.
     package func run(onInterruption: (RestoreReport) -> Void = { _ in }) async throws -> RestoreReport {
-        let (backup, kept) = try self.checked(try self.destination.chosen(self.options.backup))
+        let clock = try await self.client.gatherStatus().clock
+        let name = try self.destination.chosen(self.options.backup, at: clock, warn: self.meter.warn)
+        let (backup, kept) = try self.checked(name)
+        // The verification can take long, so the cluster's time is read again.
         let status = try await self.client.gatherStatus()
         if self.options.backup == nil {
             try self.requireNotNearlyEmpty(backup)
@@ -62,7 +65,7 @@ package struct Restore: Sendable {
         let selection = self.options.selection
         let partitions = backup.partitions(of: selection)
         var progress = BackupProgress(planned: partitions?.count ?? backup.layout.partitionCount)
-        var scan = backup.scan(partitions: partitions) { selection.has($0) }
+        var scan = backup.scan(partitions: partitions, at: min(backup.began, job.now)) { selection.has($0) }
         while let records = try scan.next() {
             try await PartitionRestore(job: job, records: records).run(&report)
             progress.done += 1
@@ -124,7 +127,7 @@ package struct Restore: Sendable {
         if self.options.backup == nil, job.rule.target == .sameCluster, let fuller = try job.backup.fuller() {
             try await self.requireNoRemovals(by: job.backup, besides: fuller)
         } else if self.options.refusesMassDeletion {
-            try await self.requireNoMassDeletion(by: job.backup)
+            try await self.requireNoMassDeletion(by: job)
         }
     }
 
@@ -139,13 +142,17 @@ package struct Restore: Sendable {
 
     /// Throws if the backup would delete most of the keys that earlier restores wrote, as it does after a flush of the
     /// source. Only the target is examined, because the earlier backups may no longer exist.
-    private func requireNoMassDeletion(by backup: StoredBackup) async throws {
+    private func requireNoMassDeletion(by job: RestoreJob) async throws {
+        let backup = job.backup
+        // Avoid the dry run, which reads every key, if too few keys were restored earlier.
+        let noted = try await NotePages.countKeys(job.requests, of: backup, self.options.selection)
+        guard noted > (self.options.isWhole ? backup.receipt.keys : 0) else { return }
         let report = try await self.dryRun(of: backup)
         guard report.isMassDeletion else { return }
         throw BackupError(
             "nothing was restored, because backup \(backup.name) would delete \(countText(report.removed, "key")) "
                 + "and keep only \(report.all). If the keys were deleted from the source on purpose, run the command "
-                + "once without --refuse-mass-deletion."
+                + "once with --allow-mass-deletion."
         )
     }
 
@@ -157,7 +164,7 @@ package struct Restore: Sendable {
         throw BackupError(
             "nothing was restored, because the newest backup would delete \(countText(removed, "key")) that an "
                 + "earlier restore brought back. Use --backup \(fuller.backup) to restore an older backup with more "
-                + "keys, or --backup \(newest.name) to confirm the deletion."
+                + "keys, or --backup \(newest.name) --allow-mass-deletion to confirm the deletion."
         )
     }
 

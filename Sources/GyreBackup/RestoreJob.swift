@@ -16,7 +16,7 @@ package struct RestoreOptions: Sendable {
     /// Whether a restore of all keys restores users too.
     package var wantsUsers = true
     /// Whether to refuse a restore that would delete more keys than it restores.
-    package var refusesMassDeletion = false
+    package var refusesMassDeletion = true
     /// Whether to only compare and count, without changing anything.
     package var isDry = false
 

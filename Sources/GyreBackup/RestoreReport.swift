@@ -22,6 +22,8 @@ package struct RestoreReport: Sendable {
     package var expired: UInt64 = 0
     /// The number of keys that were deleted because an earlier restore wrote them and this backup lacks them.
     package var removed: UInt64 = 0
+    /// The number of keys that would have been deleted if the backup were consistent.
+    package var spared: UInt64 = 0
     /// The keys counted in `newer`. The final list is sorted by `NewerKey.shortfall`, largest first.
     package var newerKeys: [NewerKey] = []
     /// Buckets that were given the backup's properties.

@@ -37,7 +37,10 @@ struct Rotation {
         var needed: Set<String> = []
         for folder in try destination.store.folders() where !["lost+found", BackupNames.files].contains(folder.name) {
             let name = folder.name
-            if try destination.store.has(BackupNames.receipt, inListed: folder) {
+            if folder.files == [BackupNames.receipt] {
+                // A delayed request can store a receipt after the rest of its backup has been removed.
+                self.remarks.append("\(destination.path)/\(name) has only a receipt and cannot be restored; delete it")
+            } else if try destination.store.has(BackupNames.receipt, inListed: folder) {
                 finished.append(Finished(name: name, receipt: try destination.receipt(of: name)))
             } else if try self.isAbandoned(folder) {
                 self.backups.append(name)
@@ -74,13 +77,10 @@ struct Rotation {
                 "keeping the data files of cluster \(owner), which has no complete backup here; if that cluster no "
                     + "longer uses this destination, delete \(destination.path)/\(BackupNames.files)/\(owner)*")
         }
-        let unneeded = present.filter { name in
+        self.files = present.sorted().filter { name in
             BackupNames.owner(ofFile: name).map(owners.contains) ?? false && !needed.contains(name)
                 && !destination.store.isLink(BackupNames.path(ofDataFile: name))
         }
-        // A checkpoint must be removed before the files that it lists.
-        let checkpoints = owners.map(BackupNames.checkpoint)
-        self.files = unneeded.filter(checkpoints.contains) + unneeded.filter { !checkpoints.contains($0) }.sorted()
         if !self.backups.isEmpty || self.files.contains(where: { BackupNames.partition(ofFile: $0) != nil }) {
             try self.spareFiles(of: staying.filter { !$0.receipt.hasManifest }.map(\.name))
         }
@@ -100,14 +100,17 @@ struct Rotation {
     private mutating func chooseBackups(among finished: [Finished], after made: BackupReceipt, retention: Retention) {
         var older: [BackupReceipt] = []
         var foreign = 0
+        let misdated = BackupHistory(finished.map(\.receipt)).misdated
         for backup in finished {
             let receipt = backup.receipt
             let hasOtherID = receipt.clusterID != nil && receipt.clusterID != made.clusterID
             if hasOtherID || !receipt.isOf(cluster: made.cluster, nodes: made.nodes) {
                 foreign += 1
-            } else if receipt.backup > made.backup {
+            } else if receipt.backup > made.backup || (misdated.contains(receipt.backup) && backup.name != made.backup)
+            {
                 self.remarks.append(
-                    "keeping backup \(backup.name), whose timestamp is later than the new backup's; check the clocks")
+                    "keeping backup \(backup.name), whose timestamp is later than that of a newer backup; check the "
+                        + "clocks, and delete it if it is no longer needed")
             } else if backup.name == receipt.backup, backup.name != made.backup,
                 !self.destination.store.isLink(backup.name)
             {

@@ -44,6 +44,12 @@ package struct StoredBackup: Sendable {
         }
     }
 
+    var began: WallTime { WallTime(milliseconds: self.receipt.beganMilliseconds) }
+
+    /// Whether a key that the backup lacks is known not to have existed. Backups before format 7 do not record whether
+    /// they are consistent.
+    var provesAbsence: Bool { self.receipt.isConsistent || !self.receipt.hasManifest }
+
     /// Returns the receipt of an earlier backup of the same cluster that has more than twice as many keys as this one.
     /// If there is one, this backup may have been made after a data loss.
     func fuller() throws(BackupError) -> BackupReceipt? {
@@ -81,10 +87,10 @@ package struct StoredBackup: Sendable {
         return rule ?? .standard(of: bucket) == .lastWriteWins
     }
 
-    /// Scans the chosen records that have a value. If `partitions` is nil, all partitions are scanned.
-    func scan(partitions: [Int]?, where isChosen: @escaping (ObjectName) -> Bool) -> RecordScan {
+    /// Scans the chosen records that have a value at `time`. If `partitions` is nil, all partitions are scanned.
+    func scan(partitions: [Int]?, at time: WallTime, where isChosen: @escaping (ObjectName) -> Bool) -> RecordScan {
         RecordScan(IndexReader(self.destination, self.layout, partitions: partitions)) { name, object in
-            object.hasValue && isChosen(name)
+            object.hasValue(at: time) && isChosen(name)
         }
     }
 
@@ -102,8 +108,9 @@ package struct StoredBackup: Sendable {
 
     /// Calls `body` with each selected key that has a value, as a get would have shown it when the backup began.
     package func forEach(_ selection: KeySelection, _ body: (ObjectName, Siblings) throws -> Void) throws {
-        let began = WallTime(milliseconds: self.receipt.beganMilliseconds)
-        var records = RecordCursor(self.scan(partitions: self.partitions(of: selection)) { selection.has($0) })
+        let began = self.began
+        var records = RecordCursor(
+            self.scan(partitions: self.partitions(of: selection), at: began) { selection.has($0) })
         while let entry = try records.next() {
             let kept = try entry.restorableSiblings()
             let shown = self.showsOne(in: entry.name.bucket) ? kept.merged(at: began) : kept.hidingExpired(at: began)

@@ -39,7 +39,7 @@ struct UserBackup {
     /// users are left out.
     init(of client: GyreClient, _ meter: any BackupMeter) async throws {
         func leaveOut(_ reason: String) {
-            meter.warn("the backup does not include users: \(reason). Use --no-users to suppress this warning.")
+            meter.warn("the backup does not include users: \(reason). To back up only the data, use --no-users.")
         }
         let needsAdministrator =
             "backing up users requires an authenticated user with admin:*, or a connection over admin.sock"

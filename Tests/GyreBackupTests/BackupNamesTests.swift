@@ -25,7 +25,7 @@ struct BackupNamesTests {
         let records = BackupNames.dataFile(.records, owner: owner, backup: "20261221T074500Z", hash: Self.hash)
         #expect(records == "0000000000012345-20261221T074500Z-\(Self.hash).records")
         #expect(BackupNames.hash(ofDataFile: records) == Self.hash)
-        for file in [records, BackupNames.checkpoint(of: owner)] {
+        for file in [records] + [nil, "20261221T074500Z"].map({ BackupNames.checkpoint(of: owner, after: $0) }) {
             #expect(BackupNames.owner(ofFile: file) == owner && BackupNames.partition(ofFile: file) == nil)
             #expect(BackupNames.isUnfinished(file + ".part"))
         }
@@ -35,7 +35,8 @@ struct BackupNamesTests {
         "", ".keys", "film.part", "7-house.keys", "--.records", "20261221T074500Z-.keys.part",
         "20261221T074500Z-1.pdf.part", "+0001-20261221T074500Z-\(hash).keys", "00001-yesterday-\(hash).keys",
         "00001-20261221T074500Z-\(hash).keys.bak", "00001-20261221T074500Z-\(hash.uppercased()).keys",
-        ".00001-20261221T074500Z-\(hash).keys", "model.checkpoint", "000000000001234g-20261221T074500Z-\(hash).keys",
+        ".00001-20261221T074500Z-\(hash).keys", "model.checkpoint", "0000000000012345-model.checkpoint",
+        "000000000001234g-20261221T074500Z-\(hash).keys",
     ])
     func anyOtherIsSomebodyElses(name: String) {
         #expect(BackupNames.partition(ofFile: name) == nil && !BackupNames.isUnfinished(name))

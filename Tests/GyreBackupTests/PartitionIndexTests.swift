@@ -49,6 +49,19 @@ struct PartitionIndexTests {
         #expect(kinds.map(\.rawValue) == [0, 1, 2, 3])
     }
 
+    @Test func expiriesHaveTheirGoldenBytes() throws {
+        let golden = """
+            4759524205000000400000000f02\
+            056361727473047065617201020304050607080101ac021ae807\
+            056361727473056170706c65010203040506070800
+            """
+        var index = try Self.sample()
+        index.objects[0].object.expiry = WallTime(milliseconds: 1_000)
+        #expect(index.encoded == Self.bytes(golden))
+        let read = try PartitionIndex(decoding: Self.bytes(golden))
+        #expect([999, 1_000].map { read.keyCount(at: WallTime(milliseconds: $0)) } == [1, 0])
+    }
+
     @Test(arguments: [UInt8(1), 2, 3])
     func theIndexesOfOlderFormatsAreRead(version: UInt8) throws {
         var bytes = Self.bytes(Self.separateGolden)
@@ -58,7 +71,7 @@ struct PartitionIndexTests {
         #expect(index.files.mapValues(\.name) == [1: "00015-a.records"])
     }
 
-    @Test(arguments: [UInt8(0), 5])
+    @Test(arguments: [UInt8(0), 6])
     func refusesAnUnknownVersion(version: UInt8) {
         var bytes = Self.bytes(Self.golden)
         bytes.setInteger(version, at: 4)

@@ -190,10 +190,14 @@ struct TestCluster {
     mutating func copy() async throws -> (writer: BackupWriter, outcome: BackupPass.Outcome) {
         self.clock += 1_000
         let name = BackupNames.backup(at: self.clock)
-        let base = try BackupBase(destination: self.destination, owner: self.id, meter: self.meter)
-            .load(partitionCount: self.source.shape.partitionCount, at: self.clock)
+        let base = BackupBase(
+            destination: self.destination, owner: self.id, meter: self.meter,
+            latest: try BackupHistory(of: self.destination).latest(of: self.id))
+        let manifest = try base.load(partitionCount: self.source.shape.partitionCount, at: self.clock)
         guard try self.destination.claim(name, for: self.id) else { throw BackupError("the name is taken") }
-        let writer = BackupWriter(self.destination, owner: self.id, backup: name, base: base, fileBytes: self.fileBytes)
+        let writer = BackupWriter(
+            self.destination, owner: self.id, began: WallTime(milliseconds: self.clock), base: manifest,
+            checkpointName: base.checkpointName, fileBytes: self.fileBytes)
         let pass = BackupPass(
             source: self.source, writer: writer, salt: MerkleSalt(cluster: "gyre"), names: [:], meter: self.meter)
         return (writer, try await pass.run())

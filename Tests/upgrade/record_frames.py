@@ -159,9 +159,9 @@ def administer(nodes: Cluster, backup: Path) -> None:
     for report in "status", "plan", "usage", "jobs", "settings":
         run(nodes, report)
     run(nodes, "repair", "--wait")
+    run(nodes, "backup", backup)
     nodes[0].add_user("app", "read:b")
     run(nodes, "user", "list")
-    run(nodes, "backup", backup)
     run(nodes, "restore", backup, "--bucket", "default", "--into", "restored")
 
 

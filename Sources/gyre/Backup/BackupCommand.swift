@@ -17,12 +17,13 @@ struct BackupCommand: AsyncParsableCommand {
 
             A backup is a consistent snapshot of the cluster: it contains every write that was acknowledged before it \
             started, and each transaction entirely or not at all. Writes pause briefly while the snapshot is taken. If \
-            too many nodes are down to guarantee consistency, the command prints a warning. User accounts are included \
-            if you connect through admin.sock, or log in as a user with the admin permission on all buckets (admin:*).
+            too many nodes are down to guarantee consistency, the backup is kept, but the exit code is 2. The same \
+            applies if user accounts are omitted without --no-users. To include them, connect through admin.sock, or \
+            log in as a user with the admin permission on all buckets (admin:*).
 
             For s3://BUCKET/PREFIX, set AWS_REGION. Credentials come from AWS_ACCESS_KEY_ID and \
             AWS_SECRET_ACCESS_KEY, a web identity token, a profile or the container. For a store other than Amazon \
-            S3, also set AWS_ENDPOINT_URL.
+            S3, also set AWS_ENDPOINT_URL. The region and the endpoint can also come from the profile.
 
             The --keep options can be combined, and a backup stays if any of them keeps it. If old backups cannot be \
             deleted, the exit code is 4 with --keep-daily, --keep-weekly or --keep-monthly, and 74 with only --keep.
@@ -32,8 +33,7 @@ struct BackupCommand: AsyncParsableCommand {
 
             With --json, the command prints the receipt, which it also saves as receipt.json. 'consistent' tells \
             whether the backup is one point in time, 'pause_ms' is the longest pause of writes, 'keys_fetched' counts \
-            the records read, including tombstones, and 'silent' lists the nodes that were down or failed. Use \
-            'consistent' instead of the obsolete 'keys_changed'.
+            the records read, including tombstones, and 'silent' lists the nodes that were down or failed.
             """
     )
 
@@ -142,19 +142,25 @@ struct BackupCommand: AsyncParsableCommand {
             do {
                 let receipt = try await Self.runUntilSignal(backup, meter)
                 meter.end()
-                for line in self.cluster.json ? [receipt.json.line] : receipt.lines + ["done"] {
-                    StandardStreams.writeLine(line)
-                }
+                try self.report(receipt, cleanupFailure: nil)
             } catch let failure as CleanupFailure {
                 meter.end()
                 guard self.retention.usesAge else { throw BackupError(failure.description) }
-                for line in self.cluster.json ? [failure.receipt.json.line] : failure.receipt.lines {
-                    StandardStreams.writeLine(line)
-                }
-                StandardStreams.writeError("gyre: \(failure)")
-                throw ExitCode.cleanupFailed
+                try self.report(failure.receipt, cleanupFailure: failure)
             }
         }
+    }
+
+    /// Prints the receipt, and throws the exit code of a backup that is stored but not a full success.
+    private func report(_ receipt: BackupReceipt, cleanupFailure: CleanupFailure?) throws {
+        let problems = [cleanupFailure?.description, receipt.shortcoming].compactMap { $0 }
+        for line in self.cluster.json ? [receipt.json.line] : receipt.lines + (problems.isEmpty ? ["done"] : []) {
+            StandardStreams.writeLine(line)
+        }
+        for problem in problems { StandardStreams.writeError("gyre: \(problem)") }
+        // This code takes precedence, because schedules do not repeat a backup after a failed cleanup.
+        if receipt.shortcoming != nil { throw ExitCode.quorumMissed }
+        if cleanupFailure != nil { throw ExitCode.cleanupFailed }
     }
 
     /// Runs the backup. SIGINT or SIGTERM cancels it, after which it reports its failure and releases its lease.

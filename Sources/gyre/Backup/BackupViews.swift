@@ -4,6 +4,7 @@ import GyreBase
 import GyreCausality
 import GyreClient
 import GyreReports
+import GyreSystem
 import NIOCore
 
 /// The options of `gyre backup` that inspect existing backups without connecting to a cluster.
@@ -12,7 +13,10 @@ struct BackupViews {
     let json: Bool
 
     private func open() throws -> StoredBackup {
-        let backup = try StoredBackup(self.place.destination, self.place.backup)
+        let name = try self.place.destination.chosen(self.place.backup, at: WallTime.current.milliseconds) {
+            StandardStreams.writeError("gyre: \($0)")
+        }
+        let backup = try StoredBackup(self.place.destination, name)
         if self.place.backup == nil, let doubt = try backup.doubt() { StandardStreams.writeError("gyre: \(doubt)") }
         return backup
     }
@@ -41,28 +45,40 @@ struct BackupViews {
         _ = try self.place.destination.chosen(self.place.backup)
         var verifier = BackupVerifier()
         var documents: [JSONText] = []
-        var damaged: [String] = []
+        var faults: [(name: String, error: BackupError)] = []
         for name in try self.place.all() {
-            var fault: String?
+            var fault: BackupError?
             do throws(BackupError) { try verifier.verify(try StoredBackup(self.place.destination, name)) } catch {
                 guard !error.isStoreFailure || error.isArchived else { throw error }
-                fault = "\(error)"
-                damaged.append(name)
+                fault = error
+                faults.append((name, error))
             }
             documents.append(
                 .object([
                     ("backup", .text(name)), ("sound", .bool(fault == nil)),
-                    ("fault", fault.map(JSONText.text) ?? .null),
+                    ("archived", .bool(fault?.isArchived ?? false)),
+                    ("fault", fault.map { .text($0.description) } ?? .null),
                 ]))
-            if !self.json { StandardStreams.writeLine("\(name)  \(fault ?? "intact")") }
+            if !self.json { StandardStreams.writeLine("\(name)  \(fault?.description ?? "intact")") }
         }
         if self.json { StandardStreams.writeLine(JSONText.list(documents).line) }
-        guard !damaged.isEmpty else { return }
-        StandardStreams.writeError(
-            "gyre: \(someOf(damaged)) cannot be restored. To get an intact backup, delete the damaged file, "
-                + "and run 'gyre backup \(self.place.destination.path)'."
-        )
-        throw ExitCode.inputOutput
+        for (advice, group) in Dictionary(grouping: faults, by: { self.advice(for: $0.error) })
+            .sorted(by: { $0.key < $1.key })
+        {
+            StandardStreams.writeError("gyre: \(someOf(group.map(\.name))) \(advice)")
+        }
+        if !faults.isEmpty { throw ExitCode.inputOutput }
+    }
+
+    /// Advises deleting a file only if it is known to be damaged.
+    private func advice(for error: BackupError) -> String {
+        if error.isArchived {
+            return "cannot be verified or restored while objects are archived. Do not delete them. Retrieve them from "
+                + "the archive, for example with 'aws s3api restore-object', and verify again."
+        }
+        let removal = error.damagedFile == nil ? "" : "delete the damaged file, and "
+        return
+            "cannot be restored. To get an intact backup, \(removal)run 'gyre backup \(self.place.destination.path)'."
     }
 
     /// Prints one key per line while reading the backup. If `selection` has no bucket, each line starts with the bucket

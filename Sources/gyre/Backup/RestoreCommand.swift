@@ -53,17 +53,21 @@ struct RestoreCommand: AsyncParsableCommand {
     var overwrite = false
     @Flag(
         help: """
-            Change nothing if the restore would delete more keys than the backup has. This protects a standby cluster \
-            from a flush of its source.
+            Change nothing if the restore would delete more keys than the backup has. This is the default, and \
+            protects a standby cluster from a flush of its source.
             """
     )
     var refuseMassDeletion = false
+    @Flag(help: "Proceed even if the restore deletes more keys than the backup has.") var allowMassDeletion = false
     @Flag(help: "Do not restore users or the authentication mode.") var noUsers = false
     @Flag(help: "Report what would be restored, without changing anything.") var dryRun = false
     @OptionGroup var role: InstanceRoleFlag
     @OptionGroup var cluster: ClusterOptions
 
     func validate() throws {
+        guard !(self.refuseMassDeletion && self.allowMassDeletion) else {
+            throw ValidationError("use only one of --refuse-mass-deletion and --allow-mass-deletion")
+        }
         // An empty prefix usually comes from an unset variable in a script.
         guard !self.prefixes.contains("") else {
             throw ValidationError("--prefix must not be empty; omit it to restore all keys")
@@ -90,6 +94,21 @@ struct RestoreCommand: AsyncParsableCommand {
         return "the restore stopped after " + parts.joined(separator: " and ")
     }
 
+    private func warnOfDeletions(in report: RestoreReport, _ meter: WorkMeter) {
+        if report.spared > 0 {
+            meter.warn(
+                "the restore did not delete \(countText(report.spared, "key")) that the backup lacks, because the "
+                    + "backup is not consistent")
+        }
+        guard report.isMassDeletion else { return }
+        let amount = "\(countText(report.removed, "key")), which is more than the backup has"
+        if !self.dryRun {
+            meter.warn("the restore deleted \(amount). To undo this, restore an earlier backup with --backup NAME.")
+        } else if !self.allowMassDeletion {
+            meter.warn("the restore would delete \(amount), so it requires --allow-mass-deletion")
+        }
+    }
+
     private func restore(_ client: GyreClient) async throws {
         let place = try BackupPlace(self.destination, backup: self.backup, s3Options: self.role.options)
         var options = RestoreOptions()
@@ -97,7 +116,7 @@ struct RestoreCommand: AsyncParsableCommand {
         options.selection = KeySelection(bucket: self.bucket, keys: self.keys.map(\.bytes), prefixes: self.prefixes)
         options.into = self.into.map { ByteBuffer(string: $0) }
         options.replacesNewer = self.overwrite
-        options.refusesMassDeletion = self.refuseMassDeletion
+        options.refusesMassDeletion = !self.allowMassDeletion
         options.wantsUsers = !self.noUsers
         options.isDry = self.dryRun
         let meter = WorkMeter(isQuiet: self.cluster.json)
@@ -111,11 +130,7 @@ struct RestoreCommand: AsyncParsableCommand {
             throw partialFailure(error, after: Self.progress(of: partial))
         }
         meter.end()
-        if report.isMassDeletion, !self.dryRun {
-            meter.warn(
-                "the restore deleted \(countText(report.removed, "key")), which is more than the backup has. To undo "
-                    + "this, restore an earlier backup with --backup NAME. To prevent it, use --refuse-mass-deletion.")
-        }
+        self.warnOfDeletions(in: report, meter)
         let text = RestoreText(report: report, into: self.into, isDry: self.dryRun)
         for line in self.cluster.json ? [text.json.line] : text.lines { StandardStreams.writeLine(line) }
         let failures = report.failures

@@ -82,8 +82,8 @@ def single(cluster, prefix="n", **options):
 
 
 def unsynchronized_pair(cluster):
-    """Starts two nodes that have neither hints nor periodic repair."""
-    return Site(cluster(2, cluster="pair", partitions=8, anti_entropy="off", hints=0))
+    """Starts two nodes in available mode that have neither hints nor periodic repair."""
+    return Site(cluster(2, cluster="pair", partitions=8, anti_entropy="off", hints=0, strict_redis="off"))
 
 
 def offline(*words, **options):

@@ -55,6 +55,9 @@ class MemoryS3(http.server.ThreadingHTTPServer):
         # The clock of object lock. It moves only when a test sets it, and by `seconds_per_upload`.
         self.now = int(time.time())
         self.seconds_per_upload = 0
+        # Selects, by method and key, the changes that fail for the client, but take effect at `deliver_delayed`.
+        self.delays = lambda method, key: False
+        self.delayed = []
         self._hold = None
 
     def __enter__(self):
@@ -76,6 +79,7 @@ class MemoryS3(http.server.ThreadingHTTPServer):
             "AWS_ENDPOINT_URL_S3": "",
             "AWS_SESSION_TOKEN": "",
             "AWS_MAX_ATTEMPTS": "1",
+            "NO_PROXY": "127.0.0.1",
         }
 
     def destination(self, prefix="shop"):
@@ -95,6 +99,16 @@ class MemoryS3(http.server.ThreadingHTTPServer):
     def move(self, folder, target):
         for key in self.under(f"{folder}/"):
             self.objects[target + key.removeprefix(folder)] = self.objects.pop(key)
+
+    def deliver_delayed(self):
+        assert self.delayed
+        with self.lock:
+            for method, key, body in self.delayed:
+                if method == "PUT":
+                    self.objects[key] = StoredObject(body)
+                else:
+                    self.objects.pop(key, None)
+            self.delayed.clear()
 
     @contextlib.contextmanager
     def outage(self):
@@ -186,6 +200,9 @@ class _Handler(http.server.BaseHTTPRequestHandler):
         action, operation = self.route()
         if action in self.server.denied:
             raise _Refusal(403, "AccessDenied")
+        if self.command != "GET" and self.server.delays(self.command, self.key):
+            self.server.delayed.append((self.command, self.key, self.body))
+            raise _Refusal(504, "GatewayTimeout")
         return operation()
 
     def route(self):

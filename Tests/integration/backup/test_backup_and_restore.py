@@ -173,8 +173,9 @@ def test_restore_removes_only_keys_that_a_restore_wrote(cluster):
     # Deleted keys are found without the earlier backup.
     shutil.rmtree(store / first)
     assert target.report("restore", store, "--dry-run")["removed"] == len(restored) + 4 and target.missing(restored) == 0
-    assert target.report("restore", store, "--bucket", "other")["removed"] == 1 and target.missing(restored) == 0
-    target.report("restore", store)
+    assert target.report("restore", store, "--bucket", "other", "--allow-mass-deletion")["removed"] == 1
+    assert target.missing(restored) == 0
+    target.report("restore", store, "--allow-mass-deletion")
     assert target.missing(restored) == len(restored)
     assert target.call(("EXISTS", "counter", "set", "journal")) == [0]
     # Keys stay if they were changed after the restore, or if the cluster had them before it.

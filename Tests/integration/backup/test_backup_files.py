@@ -74,7 +74,7 @@ def test_backup_needs_most_owners_and_says_when_it_may_miss_writes(cluster):
     site.run("bucket", "set", "carts", "w=1")
     until(lambda: "carts" in site.run("bucket", "list", node=1).stdout, "the second node knows the bucket")
     site.nodes[2].kill()
-    result = site.run("backup", store, "--json")
+    result = site.run("backup", store, "--json", code=2)
     assert (result.json()["consistent"], result.json()["silent"]) == (False, [site.nodes[2].name])
     assert "may not be consistent" in result.stderr
     site.nodes[1].kill()

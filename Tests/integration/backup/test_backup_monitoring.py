@@ -127,6 +127,8 @@ def test_command_of_the_systemd_unit_works_with_authentication(cluster, tmp_path
     state = states(node)[destination]
     assert (state["result"], state["max_age_s"]) == ("succeeded", 26 * 3_600)
 
+    assert "does not include users" in node.gyre("backup", tmp_path / "other", user="reader", code=2).stderr
+    assert states(node)[str(tmp_path / "other")]["result"] == "failed"
     node.gyre("backup", tmp_path / "other", "--no-users", "--max-age=1h", user="reader")
     node.add_user("stranger", "read:carts")
     node.gyre("backup", destination, "--forget", user="stranger", code=64)
@@ -163,7 +165,7 @@ def test_inconsistent_backup_is_a_failure(cluster, tmp_path):
     assert (before["result"], before["failure"]) == ("succeeded", None)
 
     nodes[2].kill()
-    assert not nodes[0].json("backup", destination)["consistent"]
+    assert not nodes[0].json("backup", destination, code=2)["consistent"]
     state = states(nodes[1])[destination]
     assert (state["result"], state["failure"]) == ("failed", "inconsistent")
     # Each node dates the success itself, and the latest date wins. The killed node may have been the only one to know it.

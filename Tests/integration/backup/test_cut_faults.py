@@ -26,7 +26,7 @@ def test_keep_retains_the_newest_consistent_backup(cluster):
     nodes[0].gyre("backup", store)
     nodes[2].stop()
     for _ in range(2):
-        assert "no later backup is consistent" in nodes[0].gyre("backup", store, "--keep=1").stderr
+        assert "no later backup is consistent" in nodes[0].gyre("backup", store, "--keep=1", code=2).stderr
         assert consistency() == [True, False]
     nodes[0].gyre("backup", store, "--verify")
     nodes.start()

@@ -30,7 +30,7 @@ DAYS_KEPT = 14
 MAX_AGE = 26 * HOUR
 KEYS = named("key", 100)
 # The outcomes of a run that stores a backup, with their exit codes.
-STORED = {"succeeded": 0, "inconsistent": 0, "cleanup": 4}
+STORED = {"succeeded": 0, "inconsistent": 2, "cleanup": 4}
 
 
 @dataclass

@@ -261,11 +261,11 @@ def test_users_are_backed_up_for_administrators_and_restored(cluster):
     login = {user: {"user": user, "secret": secret} for user, secret in secrets.items()}
     vault.run("user", "disable", "paused")
     # Password hashes require a login, even while authentication is off.
-    assert "users" not in vault.report("backup", home / "anonymous")
+    assert "users" not in vault.report("backup", home / "anonymous", code=2)
     vault.run("auth", "on")
     until(lambda: all("is on" in vault.run("auth", node=index, admin=True).stdout for index in range(3)), "authentication is on")
 
-    result = vault.run("backup", home / "reader", "--json", **login["reader"])
+    result = vault.run("backup", home / "reader", "--json", code=2, **login["reader"])
     assert result.json()["keys"] == len(keys)
     assert "does not include users" in result.stderr and not list(home.glob("reader/*/users"))
     assert "needs read permission on all buckets" in vault.run("backup", home / "refused", code=64, **login["shop"]).stderr
@@ -335,14 +335,49 @@ def test_format_5_backup_with_ballots_is_read_and_restored(cluster):
     assert target.call(("GET", "counter"), ("LLEN", "queue")) == ["5000", 2]
 
 
-def test_a_standby_can_refuse_to_follow_a_flush(cluster):
+def test_an_inconsistent_backup_deletes_no_keys_from_a_standby(cluster):
+    source, standby, store = single(cluster, "source"), single(cluster, "standby"), cluster.directory / "backups"
+    keys = named("key", 10)
+    source.fill(keys)
+    source.report("backup", store)
+    standby.run("restore", store)
+    source.call(("DEL", keys[0]))
+    receipt = store / source.report("backup", store)["backup"] / "receipt.json"
+    receipt.write_text(receipt.read_text().replace('"consistent":true', '"consistent":false'))
+    result = standby.run("restore", store)
+    assert standby.missing(keys) == 0 and "did not delete 1 key" in result.stderr
+    source.report("backup", store)
+    assert standby.report("restore", store)["removed"] == 1
+
+
+def test_key_counts_omit_expired_keys_and_restore_notes(cluster):
+    source, target, store = single(cluster, "source"), single(cluster, "target"), cluster.directory / "backups"
+    source.fill(named("key", 10))
+    source.call(("SET", "brief", "x", "EX", "100"), ("SET", "long", "x", "EX", "5000"))
+    assert source.report("backup", store)["keys"] == 12
+    source.nodes[0].restart(env=cluster.clock_offset(101))
+    receipt = source.report("backup", store)
+    assert (receipt["keys"], receipt["keys_fetched"]) == (11, 0)
+    for key, is_expired in ("brief", True), ("long", False):
+        assert ("expired" in source.run("explain", "--bucket=redis", key).stdout) == is_expired
+    offline("backup", store, "--verify")
+
+    assert target.report("restore", store, "--backup", listed(store)[0])["written"] == 12
+    (node,) = target.nodes
+    for _ in range(2):
+        assert [member["keys"] for member in node.json("status")["nodes"]] == [12]
+        until(lambda: node.metrics("gyre_bucket_keys").get('{bucket="gyre"}') == 0, "the gauge omits the notes")
+        node.restart()
+
+
+def test_a_standby_does_not_follow_a_flush_unless_that_is_allowed(cluster):
     source, standby, store = single(cluster, "source"), single(cluster, "standby"), cluster.directory / "backups"
     keys = named("key", 100)
 
     def follow(*commands, code=0):
         source.call(*commands)
         source.report("backup", store)
-        return standby.run("restore", store, "--refuse-mass-deletion", code=code)
+        return standby.run("restore", store, code=code)
 
     source.fill(keys)
     follow()
@@ -352,8 +387,10 @@ def test_a_standby_can_refuse_to_follow_a_flush(cluster):
     assert "would delete 60 keys" in follow(("FLUSHALL",), ("SET", "later", "value"), code=74).stderr
     assert standby.missing(keys) == 40 and absent(standby, ["later"]) == 1
 
-    # Without the option, the restore follows the flush, and says how to undo that.
-    assert "deleted 60 keys" in standby.run("restore", store).stderr
+    assert "--allow-mass-deletion" in standby.run("restore", store, "--dry-run").stderr
+    standby.run("restore", store, "--refuse-mass-deletion", code=74)
+    standby.run("restore", store, "--refuse-mass-deletion", "--allow-mass-deletion", code=64)
+    assert "deleted 60 keys" in standby.run("restore", store, "--allow-mass-deletion").stderr
     assert standby.missing(keys) == 100
     follow(("SET", "last", "value"))
     assert absent(standby, ["later", "last"]) == 0

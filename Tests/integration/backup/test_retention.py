@@ -167,10 +167,32 @@ def test_inconsistent_backup_stays_and_so_does_the_newest_consistent_one(cluster
     consistent = history.add("2031-01-10 03:00")
     history.add("2031-01-11 03:00", consistent=False)
     site.nodes[2].kill()
-    assert history.survivors("--keep=1") == [consistent]
-    assert history.survivors("--keep-daily=1") == [consistent]
+    assert history.survivors("--keep=1", code=2) == [consistent]
+    assert history.survivors("--keep-daily=1", code=2) == [consistent]
     today = history.add("2031-01-15 03:00")
-    assert history.survivors("--keep-daily=1") == [today]
+    assert history.survivors("--keep-daily=1", code=2) == [today]
+
+
+def test_backup_from_a_clock_that_was_ahead_is_not_the_default_and_displaces_none(cluster, tmp_path):
+    store, target = tmp_path / "backups", single(cluster, "target")
+    site = single(cluster, env=cluster.clock_offset(30 * 86_400))
+    site.run("put", "old", "value")
+    misdated = site.report("backup", store)["backup"]
+    assert f"'--backup {misdated}'" in target.run("restore", store, code=74).stderr
+    assert "in the future" in offline("backup", store, "--keys", code=74).stderr
+
+    site.nodes[0].restart(env=cluster.clock_offset(0))
+    site.run("put", "new", "value")
+    latest = site.report("backup", store)["backup"]
+    assert target.report("restore", store)["backup"] == latest
+    assert target.report("restore", store, "--backup", misdated)["backup"] == misdated
+
+    # The order of the two is still known after that date has passed.
+    later = cluster.clock_offset(31 * 86_400)
+    site.nodes[0].restart(env=later)
+    assert "new" in offline("backup", store, "--keys", env=later).stdout
+    made = site.report("backup", store, "--keep=2")["backup"]
+    assert listed(store) == [latest, misdated, made]
 
 
 def test_refused_deletion_has_its_own_exit_code_only_with_an_age_option(site, s3):

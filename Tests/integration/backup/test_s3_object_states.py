@@ -51,7 +51,9 @@ def test_archived_objects_are_not_reused(cluster, site, s3, storage_class, suffi
     assert re.search(f"{storage_class}|archive", warnings)
     assert not any(stored.storage_class in ARCHIVE_CLASSES for stored in files_of(s3, receipt).values())
     assert_restores(s3.destination(), single(cluster), "--backup", receipt["backup"])
-    assert [backup["sound"] for backup in s3.destination().inspect("--verify", "--json", code=74).json()] == [False, True]
+    result = s3.destination().inspect("--verify", "--json", code=74)
+    assert "Do not delete them" in result.stderr and "damaged" not in result.output
+    assert [(backup["sound"], backup["archived"]) for backup in result.json()] == [(False, True), (True, False)]
 
 
 def test_objects_of_classes_that_can_be_read_at_once_are_reused(site, s3):

@@ -198,7 +198,7 @@ def test_keys_that_all_nodes_have_lost_are_reported_by_status_repair_and_backup(
         report = problem(nodes[0], rf"{node.name} has lost 8 keys \((.*?)\), and no node can provide a copy")
         assert all(key in report[1] for key in keys)
     assert "n2 has lost data that it cannot recover" in nodes[0].gyre("repair", "--wait", code=2).stdout
-    backup = nodes[0].gyre("backup", cluster.directory / "backup")
+    backup = nodes[0].gyre("backup", cluster.directory / "backup", code=2)
     assert "corrupt or lost records that the backup may lack" in backup.stderr
 
 

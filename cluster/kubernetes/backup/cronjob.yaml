@@ -9,6 +9,7 @@ spec:
   concurrencyPolicy: Forbid
   jobTemplate:
     spec:
+      # This also repeats a backup that is stored, but is not consistent or lacks the users (exit code 2).
       backoffLimit: 3
       # With exit code 4 the backup is stored, and only the deletion of old backups has failed.
       podFailurePolicy:
@@ -36,7 +37,7 @@ spec:
               image: gyre:0.27.0
               command: [/usr/bin/gyre, backup, $(BACKUP_DESTINATION), --keep-daily, "14", --max-age, 26h]
               # The secret has BACKUP_DESTINATION and the AWS_ variables. For a cluster with TLS and authentication, it
-              # also has GYRE_TLS_CA, GYRE_USER and GYRE_SECRET.
+              # also has GYRE_TLS_CA, GYRE_USER and GYRE_SECRET. That user needs admin:*, or the command --no-users.
               envFrom:
                 - secretRef: { name: gyre-backup }
               env:
