@@ -16,7 +16,8 @@ struct SavedFileTests {
             anti-entropy: false\naway-max: false\nreplace-after: 'OFF'\nslow: false\nhttp: false\nresp: \
             ''\nadvertise: None
             """,
-            "seed: a:1, b:2", "seed: [a, 10.0.0.1, '[::1]']", "listen: 0.0.0.0\nadvertise: a", "log-level: INFO",
+            "seed: a:1, b:2", "seed: [a, 10.0.0.1, '[::1]']", "log-level: INFO",
+            "listen: 0.0.0.0\nadvertise: a\nauth: off\ntls: off",
             "log-level: warn\ndurability: Always\nscrub: 1h30m\nhints: 1.5GiB\naway-max: 2 weeks",
         ])
     func taken(lines: String) async throws {
@@ -59,10 +60,10 @@ struct SavedFileTests {
     func certificates() async throws {
         let outcome = try await Command.inDirectory(
             """
-            check() { $GYRE serve --name n1 --data data --check "$@" 2>&1; echo "exit $?"; }
+            check() { $GYRE serve --name ${name:-n1} --data data --check "$@" 2>&1; echo "exit $?"; }
             check --tls-cert certs/n1.pem --tls-key certs/n1-key.pem --tls-ca certs/ca.pem
             $GYRE certs init >/dev/null && $GYRE certs node n1 >/dev/null || exit
-            check --name n2 --tls-cert certs/n1.pem --tls-key certs/n1-key.pem --tls-ca certs/ca.pem
+            (name=n2; check --tls-cert certs/n1.pem --tls-key certs/n1-key.pem --tls-ca certs/ca.pem)
             export GYRE_TLS_CA=certs/ca.pem
             check
             check --tls-cert certs/n1.pem --tls-key certs/n1-key.pem

@@ -20,9 +20,10 @@ struct SettingTests {
             "gyre: GYRE_NODE is not a setting and is ignored; did you mean GYRE_NODES?",
             "gyre: GYRE_PORT is not a setting and is ignored",
         ]
-        let served = try await Command.run(check, environment: mistyped)
+        let harmless = mistyped.filter { ["GYRE_NODE", "GYRE_FROBNICATE", "GYRE_PORT"].contains($0.key) }
+        let served = try await Command.run(check, environment: harmless)
         #expect(served.code == 0 && served.out == "ok\n")
-        #expect(served.error.split(separator: "\n").map(String.init) == lines, "\(served.error)")
+        #expect(served.error.split(separator: "\n").map(String.init) == [lines[0], lines[3], lines[4]])
         let client = try await Command.run(
             ["keys", "--json"], environment: mistyped.merging(["GYRE_NODES": "127.0.0.1:1"]) { $1 })
         #expect(
@@ -32,6 +33,16 @@ struct SettingTests {
         // With --node nothing is read from there.
         #expect(
             try await !Command.run(["keys", "--node", "127.0.0.1:1"], environment: mistyped).error.contains("GYRE_"))
+    }
+
+    @Test(arguments: [
+        ("GYRE_AUHT", "GYRE_AUTH"), ("GYRE_AUTH_MODE", "GYRE_AUTH"), ("GYRE_TLS_CERT_FILE", "GYRE_TLS_CERT"),
+        ("GYRE_SEEDS", "GYRE_SEED"), ("GYRE_CONFG", "GYRE_CONFIG"), ("GYRE_auth", "GYRE_AUTH"),
+    ])
+    func aVariableThatResemblesASettingStopsANode(variable: String, meant: String) async throws {
+        let outcome = try await Command.run(
+            ["serve", "--name", "n1", "--data", "/tmp/unused", "--check"], environment: [variable: "on"])
+        #expect(outcome.code == 64 && outcome.error.contains("rename it to \(meant),"), "\(outcome.error)")
     }
 
     @Test(arguments: [
@@ -122,8 +133,7 @@ struct SettingTests {
         for (name, help) in options {
             guard let value = help.firstMatch(of: /Default: (\S+)\.$/)?.1 else { continue }
             defaultCount += 1
-            let differsOnPurpose = ["listen", "exact-acl"].contains(name)
-            #expect(settings[name] == String(value) || differsOnPurpose, "\(name) is \(value) unless it is set")
+            #expect(settings[name] == String(value) || name == "listen", "\(name) is \(value) unless it is set")
         }
         #expect(defaultCount >= 20)
         let all = Command.makePath()

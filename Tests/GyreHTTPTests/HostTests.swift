@@ -7,7 +7,8 @@ struct HostTests {
     private static func bytes(_ method: String, _ hosts: [String], version: String = "1.1") -> [UInt8] {
         let lines =
             ["\(method) /buckets/b/keys/k HTTP/\(version)"] + hosts.map { "Host: \($0)" } + ["Connection: close"]
-        return Array((lines + ["Content-Length: 1", "", "v"]).joined(separator: "\r\n").utf8)
+        return Array(
+            (lines + (method == "GET" ? ["", ""] : ["Content-Length: 1", "", "v"])).joined(separator: "\r\n").utf8)
     }
 
     @Test("over loopback, a page whose name was made to point here neither reads nor writes")

@@ -83,6 +83,15 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
         guard case .access = try cluster.change(0, "ada", .enable, isNew: true) else { return #expect(Bool(false)) }
     }
 
+    @Test func withoutAMajorityUsersCanBeChangedButNotAdded() throws {
+        let cluster = try TestCluster(count: 3)
+        try cluster.change(0, "ada", .enable, isNew: true)
+        cluster.disconnect([1, 2])
+        #expect(try cluster.change(0, "bob", .enable, isNew: true) == .failed(.unavailable(needed: 2, got: 1)))
+        #expect(try cluster.grants(0, "bob") == nil)
+        guard case .access = try cluster.change(0, "ada", .disable) else { return #expect(Bool(false)) }
+    }
+
     @Test func nothingIsToldOrInForceBeforeTheOwnDiskHasIt() throws {
         let cluster = try TestCluster(count: 3)
         try cluster.change(0, "ada", grant("read:a"), isNew: true)

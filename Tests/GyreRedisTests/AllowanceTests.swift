@@ -16,7 +16,7 @@ struct AllowanceTests {
     private static func rights(_ lines: String...) throws -> UserRights {
         var rights = UserRights(isEnabled: true)
         for line in lines {
-            for change in try RedisRules(Self.words(line), for: rights).changes([]) { _ = try rights.apply(change) }
+            _ = try rights.apply(all: RedisRules(Self.words(line), for: rights).changes([]))
         }
         return rights
     }
@@ -89,21 +89,21 @@ struct AllowanceTests {
     @Test(.enabled(if: TestSize.isLong))
     func aSingleCommandBringsNoOtherOne() throws {
         let first: Set = ["auth", "hello", "quit", "reset"]
-        for name in try Self.allowed(Self.rights("~* +@all"), "1") {
-            #expect(try Self.allowed(Self.rights("~* +\(name)"), "1") == first.union([name]), "\(name)")
+        for name in try Self.allowed(Self.rights("~* &* +@all"), "1") {
+            #expect(try Self.allowed(Self.rights("~* &* +\(name)"), "1") == first.union([name]), "\(name)")
         }
     }
 
     @Test func linesMayComeOneByOne() throws {
         #expect(try Self.rights("~*", "+@read") == Self.rights("~* +@read"))
-        #expect(try Self.rights("~* +@read").rules.isEmpty)
+        #expect(try Self.rights("~* &* +@all").rules.isEmpty)
         #expect(try Self.rights("+get", "+set", "~a*", "~b*") == Self.rights("~a* ~b* +get +set"))
-        #expect(try Self.rights("~* +@all", "~a*").rules.words == ["~a*"])
+        #expect(try Self.rights("~* &* +@all", "~a*").rules.words == ["~a*"])
     }
 
     @Test func rulesThatMetAllowNothingThatOneOfThemRefuses() throws {
         let all = try [
-            "~* +@all", "~1 +@all", "~1 ~2 &1 +@all", "~2 resetchannels +@all", "%R~1 +@all", "~* +get +set",
+            "~* &* +@all", "~1 +@all", "~1 ~2 &1 +@all", "~2 resetchannels +@all", "%R~1 +@all", "~* +get +set",
             "~* +get +del",
             "~* +@all -@dangerous", "~* +@all -@dangerous +info", "~* +@all -@string +get", "~* +@all -get",
             "~* +@read",

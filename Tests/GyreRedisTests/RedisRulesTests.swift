@@ -18,7 +18,7 @@ struct RedisRulesTests {
         -> UserRights
     {
         var rights = rights
-        for change in try RedisRules(Self.words(line), for: rights).changes([]) { _ = try rights.apply(change) }
+        _ = try rights.apply(all: RedisRules(Self.words(line), for: rights).changes([]))
         return rights
     }
 
@@ -53,6 +53,40 @@ struct RedisRulesTests {
         let error = try #require(throws: ReplyError.self) { _ = try Self.rights(rules) }
         #expect(error.text.hasPrefix("ERR Error in ACL SETUSER modifier \(name): "))
         #expect(!error.text.contains("hunter"))
+    }
+
+    private static func stored(_ grants: String) throws -> UserRights {
+        let grants = try grants.split(separator: " ").map { try #require(Grant(text: String($0))) }
+        return try #require(UserRights(isEnabled: true, secrets: [], grants: grants))
+    }
+
+    @Test(arguments: [
+        ("read:redis", "", "SUBSCRIBE a,PUBSUB CHANNELS,PING,SELECT 0", "PUBLISH a b,CONFIG SET a b,KEYS *"),
+        ("write:redis", "", "PUBLISH a b,SPUBLISH a b,CONFIG SET a b", "SUBSCRIBE a,PSUBSCRIBE a,PUBSUB CHANNELS"),
+        ("list:redis", "", "KEYS *,CONFIG GET a", "SUBSCRIBE a,PUBLISH a b,GET k,FLUSHDB"),
+        ("read:redis", "+publish", "PUBLISH a b,PING", "SPUBLISH a b,CONFIG SET a b"),
+        ("read:redis", "+config|get", "CONFIG GET a", "CONFIG SET a b"),
+        ("write:redis", "+subscribe", "SUBSCRIBE a", "GET k,PSUBSCRIBE a"),
+        ("", "", "", "PING,INFO"), ("", "~* &* +@all -@write", "SUBSCRIBE a,PING", "PUBLISH a b"),
+        ("", "&* +@pubsub +config|set", "PUBLISH a b,SUBSCRIBE a,CONFIG SET a b", "GET k"),
+        // This is how earlier releases stored `-@all +@read` and `-@all +@write`.
+        ("read,list:redis read,list:redis:*", "", "GET k,KEYS *", "SUBSCRIBE a,PING,EVAL_RO x 0,SCRIPT LOAD x"),
+        ("read,list:redis read,list:redis:*", "+publish", "GET k,PUBLISH a b", "SUBSCRIBE a,PING"),
+        ("write:redis write:redis:*", "~*", "SET k v", "PUBLISH a b,CONFIG SET a b"),
+    ])
+    func commandsWithoutKeysAreAllowedAsShown(grants: String, rules: String, allowed: String, denied: String) throws {
+        let rights = try Self.rights(rules, from: Self.stored(grants))
+        let (keys, channels, commands) = RedisRules.shown(rights)
+        for user in [rights, try Self.rights("\(keys) \(channels) \(commands)")] {
+            for line in allowed.split(separator: ",") { #expect(try Self.allows(user, String(line)), "\(line)") }
+            for line in denied.split(separator: ",") { #expect(try !Self.allows(user, String(line)), "\(line)") }
+        }
+    }
+
+    @Test func aFurtherGrantDeniesNothing() throws {
+        var rights = try Self.stored("read,list:redis")
+        _ = try rights.apply(all: [.grant(try #require(Grant(text: "read,list:redis:*")))])
+        #expect(try Self.allows(rights, "SELECT 1") && !Self.allows(rights, "PUBLISH a b"))
     }
 
     @Test func allDatabasesExtendsTheGrants() throws {

@@ -16,7 +16,7 @@ package struct RedisRules {
     private static let wordsMax = 1_024
     private static let data: Permissions = [.read, .write, .list]
     /// The commands that need `list`.
-    private static let listings = CommandTable.all.filter { $0.flags.contains(.walks) }.map(\.name)
+    private static let listings = CommandTable.all.filter { $0.flags.contains(.walks) }
     private static let star = ByteBuffer(string: "*")
     private static let unknownCommand = RuleError("Unknown command or category name in ACL")
 
@@ -206,7 +206,7 @@ package struct RedisRules {
         needed.subtract(self.permissions)
         guard !needed.isEmpty else { return }
         var brought = (needed.contains(.read) ? ["@read"] : []) + (needed.contains(.write) ? ["@write"] : [])
-        if needed.contains(.list) { brought += Self.listings }
+        if needed.contains(.list) { brought += Self.listings.map(\.name) }
         for name in brought {
             let now = CommandRules(self.rules.commands)
             guard CommandTable.all.contains(where: { now.allows($0.name) && CommandRules.names(name[...], $0.name) })
@@ -287,7 +287,7 @@ package struct RedisRules {
         let permissions = rights.onDatabases
         var rules = (permissions.contains(.read) ? [] : ["-@read"]) + (permissions.contains(.write) ? [] : ["-@write"])
         if permissions.contains(.read) != permissions.contains(.list) {
-            rules += Self.listings.map { (permissions.contains(.list) ? "+" : "-") + $0 }
+            rules += Self.listings.map { (permissions.isSuperset(of: $0.permissions ?? []) ? "+" : "-") + $0.name }
         }
         let keyless = Command.keylessReads + Command.keylessWrites
         return rules

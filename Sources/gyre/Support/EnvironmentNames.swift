@@ -56,7 +56,8 @@ enum EnvironmentNames {
             guard variable.hasPrefix("GYRE_"), !names.contains(name), !Self.ofScripts.contains(name),
                 !Self.isOfKubernetes(name, value)
             else { return nil }
-            return (name, Spelling.nearest(name, among: names) ?? settings.last { name.hasPrefix($0 + "_") })
+            let extended = settings.last { name.hasPrefix($0 + "_") }
+            return (name, Spelling.nearest(name, among: extended == nil ? names : settings) ?? extended)
         }
     }
 
