@@ -35,13 +35,13 @@ extension Node {
             self.visit(.placeAsked)
             let place = self.place(of: old) ?? old
             self.withMembership { membership, _, out in membership.takePlace(place, into: &out) }
-            // A peer must know that this node waits for the ring position before that peer is asked to leave, or
-            // proposes a ring without the old node.
-            self.announceLocalRecord()
         case .withdraw: self.withdrawRequest()
         case .cancel(let version): if self.ringChange.staged.version == version { self.cancelChange() }
         case .takeOver(_, let old): if self.membership.me.replaces != old { self.takeOver(old) }
         }
+        // Peers must know of a request before it is acknowledged, so that it survives the loss of this node's store.
+        // A peer must also know that this node waits for its position before that peer is asked to leave.
+        if request.subject != nil { self.announceLocalRecord() }
         self.answer(target, .ring(self.ringReport()))
     }
 
@@ -58,7 +58,6 @@ extension Node {
         } else if self.membership.me.state != .leaving {
             self.withMembership { membership, _, out in membership.hold(into: &out) }
         }
-        self.announceLocalRecord()
     }
 
     /// Whether the change in progress carries out a request that this node has withdrawn. Its proposer may have been
