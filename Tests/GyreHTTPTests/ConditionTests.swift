@@ -21,16 +21,17 @@ struct ConditionTests {
         try await ListenerFixture.with { listener in
             let tags = try await Self.makeSiblings(listener)
             #expect(tags.count == 2)
+            let body = (method == "PUT" ? "x" : "").utf8
             for condition in ["If-Match: \(tags[0])", "If-Match: \(tags[0]), \(tags[1])", "If-None-Match: *"] {
                 #expect(
-                    try await listener.ask(method, Self.path, [condition], body: "x".utf8).status == 412, "\(condition)"
+                    try await listener.ask(method, Self.path, [condition], body: body).status == 412, "\(condition)"
                 )
             }
             let shown = try await listener.ask("GET", Self.path, [Self.parts])
             #expect(shown.text.contains("apples") && shown.text.contains("pears"))
             let all = try #require(shown["etag"])
-            #expect(try await listener.ask(method, Self.path, ["If-None-Match: \(all)"], body: "x".utf8).status == 412)
-            #expect(try await listener.ask(method, Self.path, ["If-Match: \(all)"], body: "x".utf8).status == 204)
+            #expect(try await listener.ask(method, Self.path, ["If-None-Match: \(all)"], body: body).status == 412)
+            #expect(try await listener.ask(method, Self.path, ["If-Match: \(all)"], body: body).status == 204)
             #expect(try await listener.ask("GET", Self.path).status == (method == "PUT" ? 200 : 404))
         }
     }
