@@ -81,7 +81,7 @@ final class CollectionCache {
 
     /// Reads a key's metadata without its value. A hash then appears to exist even if all its fields have expired.
     func readBareHead(_ get: GetRequest, then: @escaping Reader) {
-        self.store.ask(.get(get), timeout: self.timeout(get.lock)) { response in
+        self.store.askPatiently(.get(get), timeout: self.timeout(get.lock)) { response in
             then(
                 Result { () throws(Failure) in
                     var key = try KeyState(response, get.name, at: self.store.clusterTime, isHead: true)
@@ -119,7 +119,9 @@ final class CollectionCache {
         _ request: ClientRequest, through sender: (any RequestSender)?, timeout: TimeSpan,
         then: @escaping (ClientResponse) -> Void
     ) {
-        if let sender { sender.ask(request, then: then) } else { self.store.ask(request, timeout: timeout, then: then) }
+        if let sender { return sender.ask(request, then: then) }
+        if case .get = request { return self.store.askPatiently(request, timeout: timeout, then: then) }
+        self.store.ask(request, timeout: timeout, then: then)
     }
 
     private func fetch(

@@ -41,20 +41,41 @@ extension Execution {
         switch self.way {
         case .unlocked: self.confirm()
         case .leases: if self.mode.contains(.exclusive) { self.commitInStages() } else { self.commitOnlyKey() }
-        case .atomic(let id):
-            self.executor.cache.requests(for: self.transaction.keys, id) { self.commit($0, as: id) }
+        case .atomic(let id): self.encodeWrites(after: [], as: id)
         }
     }
 
-    private func commit(_ writes: Result<[WriteRequest], KeyError>, as id: RequestID) {
-        do {
-            self.isCommitting = true
-            self.executor.store.ask(.commit(id, try writes.get())) { failure in
-                guard let failure else { return self.end(nil) }
-                if failure == .tooLarge(limit: UInt64(TransactionLimits.bytesMax)) { return self.end(.tooLarge) }
-                self.fail(failure)
+    /// Builds the writes of the next piece of keys. No piece is sent before all are built, because the validation that
+    /// follows an error would commit the pieces that the node has.
+    private func encodeWrites(after pieces: [[WriteRequest]], as id: RequestID) {
+        let count = self.transaction.keys.count
+        let start = pieces.count * TransactionLimits.pieceKeys
+        let places = start..<min(count, start + TransactionLimits.pieceKeys)
+        let keys = places.count == count ? self.transaction.keys : Array(self.transaction.keys[places])
+        self.executor.cache.requests(for: keys, id) { result in
+            switch result {
+            case .failure(let error): self.endAfterValidation(.key(error))
+            case .success(let writes) where places.upperBound == count: self.commit((pieces + [writes])[...], as: id)
+            case .success(let writes): self.takeTurn { self.encodeWrites(after: pieces + [writes], as: id) }
             }
-        } catch { self.endAfterValidation(.key(error)) }
+        }
+    }
+
+    private func commit(_ pieces: ArraySlice<[WriteRequest]>, as id: RequestID) {
+        self.isCommitting = true
+        let writes = pieces[pieces.startIndex]
+        let rest = pieces.dropFirst()
+        self.executor.store.ask(rest.isEmpty ? .commit(id, writes) : .add(id, writes)) { failure in
+            if failure == .tooLarge(limit: UInt64(TransactionLimits.bytesMax)) { return self.end(.tooLarge) }
+            if let failure { return self.fail(failure) }
+            if rest.isEmpty { self.end(nil) } else { self.takeTurn { self.commit(rest, as: id) } }
+        }
+    }
+
+    /// Runs the next step of a large commit, after other clients if this one has had its turn.
+    private func takeTurn(_ step: @escaping () -> Void) {
+        self.forwardAt = self.executor.store.instant
+        if self.executor.store.isTurnOver { self.executor.store.goOnLater(step) } else { step() }
     }
 
     /// Confirms the reads of work that holds no locks. If they may have seen part of a transaction, the work runs again

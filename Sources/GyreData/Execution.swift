@@ -71,6 +71,8 @@ package final class Execution {
     /// The dictionary key of this execution in `Executor.renewing`.
     private var number: UInt64?
     private(set) var (attempts, extensions) = (0, 0)
+    /// How often the wait for the locks has timed out behind a large transaction.
+    private var lockTimeouts = 0
     /// Whether the transaction may read a key from only one replica. After a conflict, it instead reads and repairs all
     /// replicas, and settles unfinished writes of strict keys as it reads (see `Store.leavesPromiseOpen`).
     var defersValidation = true
@@ -150,7 +152,7 @@ package final class Execution {
         let id = self.executor.nextID()
         self.way = .atomic(id)
         store.ask(.begin(id, self.names, defersValidation: self.defersValidation)) { failure in
-            if failure == .timeout { return self.end(.busy) }
+            if failure == .timeout { return self.onLockTimeout() }
             if let failure { return self.fail(failure) }
             self.fetch(self.names, under: id) { result in
                 switch result {
@@ -161,6 +163,14 @@ package final class Execution {
                 }
             }
         }
+    }
+
+    private func onLockTimeout() {
+        guard self.executor.store.mayWaitAgain(since: self.forwardAt, repeats: self.lockTimeouts) else {
+            return self.end(.busy)
+        }
+        self.lockTimeouts += 1
+        self.beginAgain()
     }
 
     private func keepLocks() {
@@ -254,7 +264,8 @@ package final class Execution {
     private func readTogether() {
         var found = [KeyState?](repeating: nil, count: self.names.count)
         var failure: Failure?
-        Fanout.run(self.names.count, bringingValues: !self.mode.contains(.headOnly)) { place, fanout in
+        Fanout.run(self.names.count, bringingValues: !self.mode.contains(.headOnly), on: self.executor.store) {
+            place, fanout in
             self.read(place, waits: self.names.count == 1) { result in
                 switch result.flatMap(self.keep) {
                 case .success(let key): found[place] = key
@@ -314,7 +325,7 @@ package final class Execution {
         var found: [KeyState] = []
         var failure: Failure?
         let headOnly = self.mode.contains(.headOnly)
-        Fanout.run(names.count, bringingValues: !headOnly) { place, fanout in
+        Fanout.run(names.count, bringingValues: !headOnly, on: self.executor.store) { place, fanout in
             var get = GetRequest(name: names[place], reads: reads, headOnly: headOnly, lock: lock)
             // A strict read may need the key's lock. Waiting for it while holding other locks could deadlock.
             get.waitsForLock = self.way == .unlocked

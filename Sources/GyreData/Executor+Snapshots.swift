@@ -54,7 +54,7 @@ extension Executor {
     ) {
         var areUnchanged = true
         var hasMissingRecord = false
-        Fanout.run(names.count) { place, fanout in
+        Fanout.run(names.count, on: self.store) { place, fanout in
             self.cache.readBareHead(GetRequest(name: names[place], headOnly: true)) { result in
                 if case .success(let key) = result, key.version == seen[key.name] {
                     if key.context.isEmpty { hasMissingRecord = true }

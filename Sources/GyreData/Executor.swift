@@ -299,9 +299,8 @@ package final class Executor {
 
     /// Whether these keys can be written in one atomic transaction. A negative answer is counted in the metrics.
     package func isTransaction(_ names: [ObjectName]) -> Bool {
-        let isTooLarge = names.count > TransactionLimits.keysMax
-        guard isTooLarge || !self.store.commitsAtomically(names) else { return true }
-        self.store.count(isTooLarge ? .split : .notAtomic)
+        guard !self.store.commitsAtomically(names) else { return true }
+        self.store.countNotAtomic()
         return false
     }
 
@@ -316,8 +315,9 @@ package final class Executor {
         self.cache.sweep(at: now)
         self.segments.forgetIdle(at: now)
         self.sweep.onTick(at: now)
-        self.window.onTick(at: now)
-        self.slowOwnerWindow.onTick(at: now)
+        let hasLargeTransaction = self.store.hasLargeTransaction
+        self.window.onTick(at: now, hasLargeTransaction: hasLargeTransaction)
+        self.slowOwnerWindow.onTick(at: now, hasLargeTransaction: hasLargeTransaction)
         for number in self.renewing.filter({ $0.value.isRenewalDue(at: now) }).keys.sorted() {
             self.renewing[number]?.renew(at: now)
         }

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreMessages
 
 /// Runs the parts of one job concurrently, and limits the concurrency to protect the node and its memory.
 package final class Fanout {
@@ -17,16 +18,24 @@ package final class Fanout {
     private var next = 0
     private var running = 0
     private var isAdvancing = false
+    private var store: (any Store)?
+    /// The part before which the job next checks whether it must yield to other clients.
+    private var checkAt = TransactionLimits.pieceKeys
+    private var isPaused = false
 
     private init(_ count: Int, _ pace: AnswerPace?, _ start: @escaping Start, _ finish: @escaping () -> Void) {
         (self.count, self.pace, self.start, self.finish) = (count, pace, start, finish)
     }
 
-    /// Starts `count` parts in order, and calls `finish` when all started parts have ended.
+    /// Starts `count` parts in order, and calls `finish` when all started parts have ended. With a `store`, a long job
+    /// yields to other clients, which is necessary if parts can end synchronously.
     package static func run(
-        _ count: Int, bringingValues: Bool = false, start: @escaping Start, finish: @escaping () -> Void
+        _ count: Int, bringingValues: Bool = false, on store: (any Store)? = nil, start: @escaping Start,
+        finish: @escaping () -> Void
     ) {
-        Fanout(count, bringingValues ? AnswerPace() : nil, start, finish).advance()
+        let fanout = Fanout(count, bringingValues ? AnswerPace() : nil, start, finish)
+        if count > fanout.checkAt { fanout.store = store }
+        fanout.advance()
     }
 
     /// Starts no further parts.
@@ -44,11 +53,23 @@ package final class Fanout {
         self.running < Self.partsMax && self.running * (self.pace?.bytesExpected ?? 0) < Self.bytesMax
     }
 
+    private func pauseIfTurnIsOver() -> Bool {
+        self.checkAt = self.next + Self.partsMax
+        guard let store = self.store, store.isTurnOver else { return false }
+        self.isPaused = true
+        store.goOnLater {
+            self.isPaused = false
+            self.advance()
+        }
+        return true
+    }
+
     /// Starts parts while there is room. A part can end synchronously, so `isAdvancing` prevents recursion.
     private func advance() {
         guard !self.isAdvancing else { return }
         self.isAdvancing = true
-        while self.next < self.count, self.hasRoom {
+        while self.next < self.count, self.hasRoom, !self.isPaused {
+            if self.next >= self.checkAt, self.pauseIfTurnIsOver() { break }
             self.next += 1
             self.running += 1
             self.start(self.next - 1, self)

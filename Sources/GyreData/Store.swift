@@ -23,6 +23,8 @@ package protocol Store: AnyObject {
     var sealingTable: SealingTable? { get }
     /// When the latest flush began, regardless of which node received it.
     var lastFlush: Instant? { get }
+    /// When a transaction with more than `TransactionLimits.pieceKeys` keys on this node was last seen in progress.
+    var lastLargeTransaction: Instant? { get }
     /// Whether the current event has occupied the thread for so long that deferrable work should call `goOnLater`.
     var isTurnOver: Bool { get }
     /// Calls `body` after other clients have been served, in the order of submission. `body` must then perform at least
@@ -66,8 +68,8 @@ package protocol Store: AnyObject {
     var majority: Int { get }
     /// Whether the siblings of that key are merged by the rules for `conflicts=lww` (see `Heads`).
     func mergesByRules(_ name: ObjectName) -> Bool
-    /// Counts commands that ran with weaker guarantees than a single atomic transaction.
-    func count(_ shortfall: TransactionShortfall)
+    /// Counts a transaction that runs key by key.
+    func countNotAtomic()
     /// Releases a lock, or all locks of a transaction. A lock that has already ended is ignored.
     func release(_ lock: RequestID)
     /// Extends the lease of a lock.

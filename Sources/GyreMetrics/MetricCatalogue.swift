@@ -69,9 +69,6 @@ package enum MetricCatalogue {
             "transactions_recovered", "transactions",
             "Transactions that were committed or aborted by recovery instead of by their coordinator."),
         counter(
-            "transactions_split", "transactions",
-            "Transactions that were too large to commit atomically and ran in parts."),
-        counter(
             "transactions_not_atomic", "transactions",
             "Transactions that ran one key at a time because a node was down."),
         counter(

@@ -277,8 +277,7 @@ package struct Node: ~Copyable {
         case .release(let id): self.release(id)
         case .renew(let id): self.renew(id)
         case .transaction(let address, let request): self.onTransactionRequest(request, .client(address))
-        case .shortfall(.split): self.counters.transactionsSplit += 1
-        case .shortfall(.notAtomic): self.counters.transactionsNotAtomic += 1
+        case .notAtomic: self.counters.transactionsNotAtomic += 1
         case .peer(let node, let message): self.onPeer(node, message, random: &random)
         case .batch(let node, let messages): self.onPeer(node, messages, random: &random)
         case .link(let input): self.onLink(input, random: &random)

@@ -28,8 +28,8 @@ package enum NodeInput: Sendable {
     case renew(RequestID)
     /// A transaction request from the executor. The input `release` ends the transaction.
     indirect case transaction(ReplyAddress, TransactionRequest)
-    /// The executor could not run a group of commands as a single transaction. The node counts this.
-    case shortfall(TransactionShortfall)
+    /// The executor runs a transaction key by key. The node counts this.
+    case notAtomic
     /// A message from a peer.
     case peer(NodeID, PeerMessage)
     /// Several messages from a peer. They have the same effects as if each had been an input of its own.

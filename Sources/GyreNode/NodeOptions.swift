@@ -217,8 +217,6 @@ package struct NodeCounters: Sendable, Equatable {
     package var transactionsCommitted: UInt64 = 0
     /// Transactions whose outcome this node has decided in a recovery.
     package var transactionsRecovered: UInt64 = 0
-    /// Transactions that were too large, and ran in parts.
-    package var transactionsSplit: UInt64 = 0
     /// Transactions that ran key by key.
     package var transactionsNotAtomic: UInt64 = 0
     /// Open transactions that plain reads and writes have stopped waiting for.
@@ -263,7 +261,6 @@ package struct NodeCounters: Sendable, Equatable {
             ("transactions_committed", self.transactionsCommitted),
             ("transactions_not_atomic", self.transactionsNotAtomic),
             ("transactions_recovered", self.transactionsRecovered),
-            ("transactions_split", self.transactionsSplit),
             ("unavailable", self.unavailable),
             ("versions_collected", self.versionsCollected), ("writes_stored", self.writesStored),
             ("writes_unknown", self.writesUnknown),

@@ -247,13 +247,13 @@ package final class RedisService {
     // MARK: - For commands
 
     func ask(_ request: ClientRequest, then: @escaping (ClientResponse) -> Void) {
-        self.host.ask(request, timeout: self.timeout, then: then)
+        self.host.askPatiently(request, timeout: self.timeout, then: then)
     }
 
     /// Reads keys concurrently, without their values and without locks. `then` receives the first failure, or nil.
     func readHeads(_ names: [ObjectName], each: @escaping (KeyState) -> Void, then: @escaping (Reply?) -> Void) {
         var failure: Reply?
-        Fanout.run(names.count) { place, fanout in
+        Fanout.run(names.count, on: self.host) { place, fanout in
             self.executor.read(names[place], headOnly: true) { result in
                 switch result {
                 case .success(let key): each(key)

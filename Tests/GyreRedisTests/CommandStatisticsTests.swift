@@ -31,7 +31,7 @@ struct CommandStatisticsTests {
         #expect(counts.errors == ["errorstat_ERR:count=4", "errorstat_WRONGTYPE:count=1"])
     }
 
-    /// These run in isolation, with a command after the commit, and each by itself.
+    /// The last command runs within the transaction, or after its commit.
     @Test(arguments: ["ping", "unwatch", "dbsize"])
     func queuedCommandsCountOnceWhenTheyRun(last: String) throws {
         let counts = try Self.counts(after: [

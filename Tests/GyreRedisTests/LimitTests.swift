@@ -222,7 +222,7 @@ struct LimitTests {
         #expect(came == (1...300).map { ":\($0) " }.joined() + "$3 300")
     }
 
-    @Test func anExecThatRunsKeyByKeyEndsWithoutItsClient() throws {
+    @Test func anExecEndsWithoutItsClient() throws {
         let cluster = try RedisCluster()
         let connection = cluster.connect()
         try cluster.ask(connection, ["MULTI", "DBSIZE"] + Array(repeating: "INCR a", count: 600))

@@ -10,7 +10,7 @@ extension RedisCluster {
     static func loneSurvivor() throws -> RedisCluster {
         let cluster = try RedisCluster(nodes: 3)
         let bucket = try BucketName(ByteBuffer(string: "redis"))
-        _ = try cluster.ask(.admin(.bucketSet(bucket, [.reads(.one), .writes(.one)])))
+        _ = try cluster.ask(.admin(.bucketSet(bucket, [.reads(.one), .writes(.one), .sloppy(true)])))
         try cluster.lose([1, 2])
         return cluster
     }

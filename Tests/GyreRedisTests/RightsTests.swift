@@ -53,7 +53,7 @@ struct RightsTests {
         (["SET a 1"], "-NOPERM"), (["GET a"], "-NOPERM"), (["INCR a"], "-NOPERM"), (["MSET a 1 b 1"], "-NOPERM"),
         (["BLPOP a 0"], "-NOPERM"), (["EVAL 'SET a 1' 1 a"], "-NOPERM"),
         (["MULTI", "SET a 1", "SELECT 0", "EXEC"], "+OK +QUEUED +QUEUED -NOPERM"),
-        (["MULTI", "DBSIZE", "SET a 1", "EXEC"], "+OK +QUEUED +QUEUED *2 -NOPERM -NOPERM"),
+        (["MULTI", "DBSIZE", "SET a 1", "EXEC"], "+OK +QUEUED +QUEUED -NOPERM"),
     ])
     func whatWaitsInAPipelineIsRefused(_ commands: [String], _ replies: String) throws {
         self.connection.send(["EVAL 'SLEEP 500' 1 a"] + commands)

@@ -129,7 +129,7 @@ struct SiblingCommandTests {
     }
 
     @Test func optionsApplyInMulti() throws {
-        let commands = ["MULTI", "GYRE.PUT b k v TTL 100", "GYRE.PUT redis k v W 1", "EXEC"]
+        let commands = ["MULTI", "GYRE.PUT b k v TTL 100", "EXEC", "MULTI", "GYRE.PUT redis k v W 1", "EXEC"]
         let replies = try self.cluster.ask(self.cluster.connect(), commands)
         #expect(replies.contains("-ERR the bucket is strict"))
         #expect(try self.ttl("b k") > 99_000)

@@ -38,17 +38,47 @@ struct TransactionTests {
         ])
     func commitInStages(before: String, commands: String, expected: String) throws {
         let queued = commands.split(separator: "|").map(String.init)
-        #expect(try Self.stages(of: ["WATCH w", "MULTI"] + queued + ["EXEC"], after: before) == expected)
+        #expect(try Self.stages(of: ["MULTI"] + queued + ["EXEC"], after: before) == expected)
     }
 
-    @Test(
-        "that are not isolated write together, but for a push, which follows the writes before it",
-        arguments: [
-            ("SET a 1|SET b 1|SET c 1", "a b c"), ("SET a 1|RPUSH q a|SET b 1|RPUSH q b|LLEN q|SET s v", "a b s|q"),
-            ("SET a 1|ZADD z 1 m|LPUSH q a|PUBLISH c a|SET b 1", "a b|z|q"), ("RPUSH q a|GET s|RPUSH q b", "q"),
-        ])
-    func runInStages(commands: String, expected: String) throws {
-        #expect(try Self.stages(of: ["MULTI"] + commands.split(separator: "|").map(String.init) + ["EXEC"]) == expected)
+    @Test func listTheirOwnChanges() throws {
+        try converse(
+            """
+            SET old v | WATCH w | MULTI | DBSIZE | DEL old | RANDOMKEY | SADD new m | KEYS * | RANDOMKEY -> +OK +OK +OK +QUEUED +QUEUED +QUEUED +QUEUED +QUEUED +QUEUED
+            EXEC -> *6 :1 :1 $-1 :1 *1 $3 new $3 new
+            MULTI | SET a v | SCAN 0 COUNT 100 TYPE set | DBSIZE | EXEC -> +OK +QUEUED +QUEUED +QUEUED *3 +OK *2 $1 0 *1 $3 new :2
+            """, in: RedisCluster(nodes: 3))
+    }
+
+    @Test func thatListKeysStayAtomic() throws {
+        let cluster = try RedisCluster(nodes: 3)
+        let commands = ["MULTI", "SET a 1", "DBSIZE", "SETRANGE b 40000000 x", "EXEC", "EXISTS a"]
+        let replies = try cluster.ask(cluster.connect(), commands)
+        #expect(replies.hasPrefix("+OK +QUEUED +QUEUED +QUEUED -TOOLARGE") && replies.hasSuffix(" :0"))
+    }
+
+    @Test(arguments: ["FLUSHDB", "FLUSHALL", "FUNCTION FLUSH", "SCRIPT FLUSH", "GYRE.GET b k", "GYRE.PUT b k v"])
+    func refuseACommandThatCannotBeAtomicUnlessItIsAlone(command: String) throws {
+        let cluster = try RedisCluster()
+        for commands in [["SET a 1", command], [command, "SET a 1"]] {
+            let replies = try cluster.ask(cluster.connect(), ["MULTI"] + commands + ["EXEC", "EXISTS a"])
+            #expect(replies.contains("send it outside MULTI -EXECABORT") && replies.hasSuffix(" :0"))
+        }
+        let alone = try cluster.ask(cluster.connect(), ["MULTI", command, "EXEC"])
+        #expect(alone.hasPrefix("+OK +QUEUED *1 ") && !alone.contains("-ERR"))
+    }
+
+    /// The script keeps the locks for longer than the timeout of any other command.
+    @Test(arguments: ["INCR k7", "SET k7 1", "MSET k7 1 other 1"])
+    func thatAreLargeMakeOtherCommandsWaitWithoutFailing(command: String) throws {
+        let cluster = try RedisCluster(nodes: 3)
+        let large = cluster.connect()
+        large.send(["MULTI"] + (0..<1_100).map { "SET k\($0) 5" } + ["EVAL 'SLEEP 7000' 0", "EXEC"])
+        try cluster.wait(.seconds(1))
+        try converse("INCR free -> :1", in: cluster, on: cluster.connect(1))
+        #expect(!large.isAnswered)
+        #expect([":6", "+OK"].contains(try cluster.ask(cluster.connect(1), [command])))
+        #expect(try !cluster.ask(large, []).contains("-"))
     }
 
     @Test func goOnAfterARestoreOntoAnExistingKey() throws {
@@ -59,10 +89,9 @@ struct TransactionTests {
             """)
     }
 
-    @Test func thatRunKeyByKeyPushNothingAfterAFailedWrite() throws {
+    @Test func thatRunKeyByKeyWriteNothingAfterAFailedCommand() throws {
         try converse(
-            "MULTI | SETRANGE job 40000000 x | RPUSH queue job | EXEC | LLEN queue -> +OK +QUEUED +QUEUED *2 -TOOLARGE the data exceeds the limit of \(KeyState.valueBytesMax) bytes; split it across several keys "
-                + "-UNAVAILABLE an earlier write of this transaction failed; this command was not run :0",
+            "MULTI | SETRANGE job 40000000 x | RPUSH queue job | EXEC | LLEN queue -> +OK +QUEUED +QUEUED -TOOLARGE the data exceeds the limit of \(KeyState.valueBytesMax) bytes; split it across several keys :0",
             in: RedisCluster.loneSurvivor())
     }
 

@@ -1,5 +1,6 @@
 import GyreBase
 import GyreMessages
+import GyreRedis
 import GyreSimulator
 import NIOCore
 import Testing
@@ -21,23 +22,58 @@ struct WaitTests {
         for (bucket, size) in [("redis", QuorumSize.all), ("redis:1", .one)] {
             _ = try self.cluster.ask(.admin(.bucketSet(BucketName(ByteBuffer(string: bucket)), [.writes(size)])))
         }
-        let lines = commands.split(separator: " | ").map(String.init) + ["WAIT 5 0"]
+        let lines = commands.split(separator: " | ").map(String.init) + ["WAIT 0 0"]
         #expect(try self.cluster.ask(self.cluster.connect(), lines).hasSuffix(" :\(replicas)"))
     }
 
     @Test func aWriteOfUnknownOutcomeHasNoCopy() throws {
         let client = self.cluster.connect()
         self.cluster.isolate([0])
-        #expect(try self.cluster.ask(client, ["CLIENT REPLY SKIP", "SET k v", "WAIT 1 0"]) == ":0")
+        let reply = try self.cluster.ask(client, ["CLIENT REPLY SKIP", "SET k v", "WAIT 1 0"])
+        #expect(reply == "-ERR cannot wait for the copies of a write whose outcome is unknown")
         self.cluster.isolate([])
         try converse(
             "wait 10000\nSET k v | WAIT 1 0 | MULTI | SET k w | WAIT 1 0 | EXEC -> +OK :1 +OK +QUEUED +QUEUED *2 +OK :1",
             in: self.cluster, on: client)
     }
 
-    @Test(arguments: [(3, ":1 :1"), (2, ":1 :0"), (1, ":0 :0")])
+    @Test(arguments: ["SET k v", "MSET j v k v", "RPUSH k e", "EVAL 'SET k v' 0"])
+    func waitsForTheLastCopy(write: String) throws {
+        let client = self.cluster.connect()
+        self.cluster.isolate([2])
+        #expect(try self.cluster.ask(client, [write, "WAIT 2 300"]).hasSuffix(" :1"))
+        client.send(["WAIT 2 0", "SET later v"])
+        try converse("wait 4000\nEXISTS later -> :0", in: self.cluster)
+        self.cluster.isolate([])
+        #expect(try self.cluster.ask(client, []) == ":2 +OK")
+        #expect(try self.cluster.records(of: name("k")).count == 3)
+    }
+
+    @Test func endsWhenItsClientHasGone() throws {
+        let client = self.cluster.connect()
+        try self.cluster.kill(2)
+        client.send(["SET k v", "WAIT 2 0"])
+        try self.cluster.wait(.seconds(5))
+        client.close()
+        try self.cluster.wait(.seconds(5))
+        #expect(client.client.outliving == 0 && self.cluster.memory(of: 0) == 0)
+    }
+
+    @Test func failsIfTheCopiesCannotBeCounted() throws {
+        let key = String(repeating: "k", count: 1_000)
+        let repeated = Array(repeating: "SET \(key) v", count: 100)
+        #expect(try self.cluster.ask(self.cluster.connect(), repeated + ["WAIT 2 0"]).hasSuffix("+OK :2"))
+        for writes in [["FLUSHDB"], ["GYRE.PUT other k v"], (0..<100).map { "SET \(key)\($0) v" }] {
+            let replies = try self.cluster.ask(self.cluster.connect(), writes + ["WAIT 1 0", "WAIT 2 0"])
+            #expect(replies.contains(" :1 -ERR cannot count more than 2 copies"))
+        }
+        #expect(try self.cluster.ask(self.cluster.connect(), ["WAIT 3 0"]).hasPrefix("-ERR this command would wait"))
+        try converse("SET k v | WAIT 3 100 -> +OK :2", in: self.cluster)
+    }
+
+    @Test(arguments: [(3, ":1 :1"), (2, ":1 :1"), (1, ":1 :0")])
     func waitaofLeavesOutNodesThatDoNotSync(syncing: Int, reply: String) throws {
         for node in 0..<3 { self.cluster.beginSentinel(node, syncs: node < syncing) }
-        try converse("wait 1000\nSET k v | WAITAOF 1 1 0 -> +OK *2 \(reply)", in: self.cluster)
+        try converse("wait 1000\nSET k v | WAITAOF 1 1 100 -> +OK *2 \(reply)", in: self.cluster)
     }
 }

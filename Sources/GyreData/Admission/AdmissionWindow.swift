@@ -46,6 +46,8 @@ package final class AdmissionWindow {
     /// A transaction that has run for this long no longer counts against the window. It is probably waiting for a lock,
     /// a script process or a failed node, and must not delay other keys.
     private static let stalledAfter = TimeSpan.milliseconds(500)
+    /// Beside a large transaction, one that has had no locks for this long is probably waiting for its keys.
+    private static let blockedAfter = TimeSpan.milliseconds(50)
     private static let idleAfter = TimeSpan.seconds(1)
     /// Caps the weight of a transaction, so that a single one cannot fill the window.
     private static let weightMax = AdmissionLimit.sizes.lowerBound / 4
@@ -85,10 +87,10 @@ package final class AdmissionWindow {
     }
 
     /// Stops counting stalled transactions, and refuses the waiting ones that have exceeded `waitMax`.
-    package func onTick(at now: Instant) {
+    package func onTick(at now: Instant, hasLargeTransaction: Bool = false) {
         // If most transactions are slow, those without locks are waiting for each other. They keep their slots for
         // longer, because admitting more transactions would prolong the wait.
-        let lockTimeout = max(Self.stalledAfter, self.limit.commonLatency * 8)
+        let lockTimeout = hasLargeTransaction ? Self.blockedAfter : max(Self.stalledAfter, self.limit.commonLatency * 8)
         for ticket in self.tickets {
             let timeout = ticket.hasLocks ? Self.stalledAfter : lockTimeout
             if now.since(ticket.admittedAt) >= timeout { self.stopCounting(ticket) }

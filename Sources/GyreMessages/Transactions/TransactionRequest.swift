@@ -4,7 +4,11 @@ package import GyreCausality
 /// The size limits of one transaction.
 package enum TransactionLimits {
     /// The maximum number of keys that a transaction locks.
-    package static let keysMax = 16_384
+    package static let keysMax = 131_072
+    /// The maximum number of keys that the previous release can decode in a transaction's messages and records.
+    package static let previousKeysMax = 16_384
+    /// The maximum number of keys that are locked, written, merged or hinted in one step.
+    package static let pieceKeys = 1_024
     /// The maximum total size of the records that a transaction writes.
     package static let bytesMax = 64 << 20
 }
@@ -20,6 +24,8 @@ package enum TransactionRequest: Sendable {
     /// Locks additional keys. This breaks the sorted lock order, so to avoid deadlock the transaction never waits for a
     /// request that might itself be waiting for the transaction.
     case extend(RequestID, [ObjectName])
+    /// Adds writes to the commit that follows.
+    case add(RequestID, [WriteRequest])
     /// Applies all writes atomically, if the locks are still held.
     case commit(RequestID, [WriteRequest])
     /// Confirms the reads of a transaction that will not commit, if their validation was deferred.
@@ -27,14 +33,6 @@ package enum TransactionRequest: Sendable {
     /// Confirms that no transaction has written these keys after `since`, which is the start time of a read without
     /// locks.
     case confirm([ObjectName], since: Instant)
-}
-
-/// Why a group of commands that should have been atomic did not run as one transaction.
-package enum TransactionShortfall: Sendable {
-    /// The commands were too large, and ran in parts.
-    case split
-    /// Most owners of a key are dead.
-    case notAtomic
 }
 
 /// The version of a key that a read has found, without the value.

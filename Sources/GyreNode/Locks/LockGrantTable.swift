@@ -25,6 +25,9 @@ struct LockGrantTable {
     /// The queue of each locked object. Its first entry holds the lock.
     private var lines: [ObjectName: SmallArray<LockGrant>] = [:]
 
+    /// No grant expires before this time. It saves a scan of a large transaction's locks at every tick.
+    private var earliestExpiry = Instant.distantFuture
+
     /// Whether no object is locked.
     var isEmpty: Bool { self.lines.isEmpty }
 
@@ -63,12 +66,14 @@ struct LockGrantTable {
     /// Grants or queues a request. A repeated request is not queued again. If it is still waiting, `stillBehind` is the
     /// current holder.
     mutating func ask(_ grant: LockGrant, for name: ObjectName) -> (Answer, stillBehind: NodeID?) {
-        Self.enter(grant, in: &self.lines[name, default: SmallArray()])
+        self.earliestExpiry = min(self.earliestExpiry, grant.until)
+        return Self.enter(grant, in: &self.lines[name, default: SmallArray()])
     }
 
     /// Locks an object without queuing. Returns false if another grant holds the lock.
     mutating func take(_ grant: LockGrant, for name: ObjectName) -> Bool {
-        { (line: inout SmallArray<LockGrant>) in
+        self.earliestExpiry = min(self.earliestExpiry, grant.until)
+        return { (line: inout SmallArray<LockGrant>) in
             if line.isEmpty { line.append(grant) }
             return line[0].tag == grant.tag && line[0].holder == grant.holder
         }(&self.lines[name, default: SmallArray()])
@@ -112,9 +117,16 @@ struct LockGrantTable {
 
     /// Removes expired grants. Returns the affected objects, each with its new holder if the lock changes hands.
     mutating func expire(at now: Instant) -> [(name: ObjectName, next: LockGrant?)] {
+        guard now >= self.earliestExpiry else { return [] }
+        var late: [ObjectName] = []
+        var earliest = Instant.distantFuture
+        for (name, line) in self.lines {
+            if line.contains(where: { now >= $0.until }) { late.append(name) }
+            for grant in line where now < grant.until { earliest = min(earliest, grant.until) }
+        }
+        self.earliestExpiry = earliest
         // Sort, because the order of a dictionary is not deterministic.
-        let late = self.lines.compactMap { name, line in line.contains { now >= $0.until } ? name : nil }.sorted()
-        return late.map { name in
+        return late.sorted().map { name in
             let wasHeld = self.lines[name]?.first.map { now < $0.until } ?? false
             self.lines[name]?.removeAll { now >= $0.until }
             return (name, self.next(name, after: wasHeld ? 1 : 0))
@@ -123,6 +135,7 @@ struct LockGrantTable {
 
     /// Makes the non-transactional grants of `holder` expire by `moment`, because its connection was lost.
     mutating func shorten(_ holder: NodeID, to moment: Instant) {
+        self.earliestExpiry = min(self.earliestExpiry, moment)
         for name in self.lines.filter({ $0.value.contains { $0.holder == holder } }).keys {
             let line = self.lines[name]?.map { grant in
                 var grant = grant

@@ -6,10 +6,18 @@ import NIOCore
 
 /// The coordinator's side of a commit: records, votes, the proposal, and hints for owners that took no part.
 extension Node {
-    mutating func commit(_ coordination: Coordination, _ writes: [WriteRequest]) {
+    /// Builds the records of these writes. If that fails, aborts the transaction and returns false.
+    mutating func add(_ writes: [WriteRequest], to coordination: Coordination) -> Bool {
         do { for write in writes { try self.makeRecord(of: write, in: coordination) } } catch {
-            return self.abort(coordination, error)
+            self.abort(coordination, error)
+            return false
         }
+        return true
+    }
+
+    mutating func commit(_ coordination: Coordination, _ writes: [WriteRequest]) {
+        guard self.add(writes, to: coordination) else { return }
+        coordination.workTime = TransactionState.workTime(forKeys: coordination.keys.count)
         // Abort if a key that is only read has an unfinished ballot promise. The next attempt's read resolves it.
         guard !coordination.leavesPromiseOpen else { return self.abort(coordination, .conflict) }
         guard coordination.isCarried(by: { coordination.holder($0) != nil }) else {
@@ -138,7 +146,9 @@ extension Node {
             self.releaseGrants(coordination)
             return self.end(coordination, .transacted)
         }
-        (coordination.phase, coordination.deadline) = (.deciding, self.now.instant.advanced(by: Self.waitMost))
+        (coordination.phase, coordination.deadline) = (
+            .deciding, self.now.instant.advanced(by: Self.waitMost + coordination.workTime)
+        )
         self.proposeCommit(
             of: coordination.id, parties, to: parties.deciders.filter { coordination.holder($0)?.hasVoted ?? false })
     }
@@ -191,7 +201,7 @@ extension Node {
         else {
             return
         }
-        for key in coordination.keys.suffix(TransactionState.pieceMax) {
+        for key in coordination.keys.suffix(TransactionLimits.pieceKeys) {
             guard let record = key.record else { continue }
             for node in key.replicas.owners where coordination.holder(node)?.hasVoted != true {
                 if node == self.me {
@@ -202,7 +212,7 @@ extension Node {
                 }
             }
         }
-        coordination.keys.removeLast(min(coordination.keys.count, TransactionState.pieceMax))
+        coordination.keys.removeLast(min(coordination.keys.count, TransactionLimits.pieceKeys))
         if coordination.keys.isEmpty { self.end(coordination, .transacted) }
     }
 }

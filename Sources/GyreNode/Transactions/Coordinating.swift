@@ -20,6 +20,17 @@ extension Node {
 
     mutating func lock(_ names: [ObjectName], for coordination: Coordination, waits: Bool) {
         let first = coordination.keys.count
+        for name in names { coordination.keyBytes += name.key.readableBytes }
+        guard coordination.keyBytes <= TransactionLimits.bytesMax else {
+            return self.abort(coordination, .tooLarge(limit: UInt64(TransactionLimits.bytesMax)))
+        }
+        guard self.hasAdoptedCurrent || first + names.count <= TransactionLimits.previousKeysMax else {
+            return self.abort(
+                coordination,
+                .badRequest(
+                    "a transaction can access at most \(TransactionLimits.previousKeysMax) keys until the upgrade of "
+                        + "all nodes is complete (see 'gyre status'); nothing was changed"))
+        }
         (coordination.phase, coordination.waits) = (.locking, waits)
         if first == 0 {
             coordination.keys.reserveCapacity(names.count)
@@ -73,7 +84,7 @@ extension Node {
         }
         coordination.deadline = self.now.instant.advanced(by: Self.waitMost)
         guard first.isBlocked else {
-            for holder in missing { self.askLocks(of: holder, coordination, most: TransactionState.pieceMax) }
+            for holder in missing { self.askLocks(of: holder, coordination, most: TransactionLimits.pieceKeys) }
             return
         }
         guard coordination.waits else { return self.abort(coordination, .lockBusy) }
@@ -241,6 +252,6 @@ extension Node {
 }
 
 extension Coordination {
-    /// The time allowed for transferring and storing the records, at 10 MB/s.
-    var transferTime: TimeSpan { .microseconds(Int64(self.bytes / 10)) }
+    /// The time allowed for transferring and storing the records, at 10 MB/s, and for the work on each key.
+    var transferTime: TimeSpan { .microseconds(Int64(self.bytes / 10)) + self.workTime }
 }

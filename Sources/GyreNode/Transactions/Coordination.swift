@@ -90,6 +90,10 @@ final class Coordination {
     /// Nil before the commit begins, and in a read-only transaction.
     var parties: Parties?
     var bytes = 0
+    /// The total length of the keys.
+    var keyBytes = 0
+    /// The time that a holder may need for the commit because of the number of keys. It is zero before the commit.
+    var workTime = TimeSpan.zero
     /// Whether strict keys may be read from only one holder.
     var defersValidation = false
     /// Whether the transaction is read-only and is waiting for the holders to compare their records.

@@ -8,7 +8,7 @@ import NIOCore
 /// records.
 extension Node {
     /// The maximum number of keys that are locked on this node at a time.
-    private static let lockedMax = 16 * TransactionLimits.keysMax
+    private static let lockedMax = 4 * TransactionLimits.keysMax
     /// Uncontended locks are released after their coordinator has been silent for this long.
     private static let idleMost = TimeSpan.seconds(10)
 
@@ -22,7 +22,7 @@ extension Node {
     /// Records that the coordinator is active, which postpones recovery by this node.
     func noteCoordinator(of part: Participation) {
         part.heardAt = self.now.instant
-        part.recoverAt = max(part.recoverAt, self.now.instant.advanced(by: Attempt.delay))
+        part.recoverAt = max(part.recoverAt, self.now.instant.advanced(by: Attempt.delay + part.workTime))
     }
 
     // MARK: - Locking
@@ -133,7 +133,7 @@ extension Node {
 
     /// Checks or merges the next batch of records.
     private mutating func askDisk(_ part: Participation) {
-        let piece = part.rest.prefix(TransactionState.pieceMax)
+        let piece = part.rest.prefix(TransactionLimits.pieceKeys)
         if part.phase == .checking {
             for one in piece {
                 let tag = self.diskTag(.transaction(.check(part, one)))
@@ -142,9 +142,11 @@ extension Node {
                 self.issue(.read(tag, one.name, .tail(after: .start)))
             }
         } else {
+            // The coordinator has finished, but a large merge that makes progress is not overdue.
+            if part.workTime > .zero { part.heardAt = self.now.instant }
             self.mergeRecords(piece, from: .transaction(part))
         }
-        part.rest = part.rest.dropFirst(TransactionState.pieceMax)
+        part.rest = part.rest.dropFirst(TransactionLimits.pieceKeys)
     }
 
     // MARK: - Preparing
@@ -230,7 +232,7 @@ extension Node {
     }
 
     mutating func expireLocks(of part: Participation) {
-        let silence = self.now.instant.since(part.heardAt)
+        let silence = self.now.instant.since(part.heardAt.advanced(by: part.workTime))
         guard part.phase == .locking, part.id.coordinator != self.me, silence >= TransactionState.silenceMost else {
             return
         }
@@ -272,8 +274,8 @@ extension Node {
 
     private mutating func releaseLocks(of part: Participation, from place: Int) {
         guard place < part.names.count else { return }
-        let names = part.names[place...]
-        part.names = Array(part.names[..<place])
+        let names = Array(part.names[place...])
+        part.names.removeSubrange(place...)
         for name in names { self.endGrant(part.id.number, of: part.id.coordinator, for: name) }
         self.resumeWrites(of: part)
     }

@@ -46,6 +46,9 @@ struct Probe {
 /// these keys were last prepared.
 extension Node {
     mutating func beginProbe(_ names: [ObjectName], since: Instant, _ target: ReplyTarget) {
+        guard self.hasAdoptedCurrent || names.count <= TransactionLimits.previousKeysMax else {
+            return self.answer(target, .failed(.conflict))
+        }
         var (open, owners, partitions) = ([ReplicaSet](), [NodeID](), Set<Int>())
         // Skip buckets that read only one of several replicas. Their clients have chosen not to wait for the others.
         for name in names where self.quorum.replicas == 1 || !self.readsOne(in: name.bucket) {

@@ -21,11 +21,18 @@ struct TransactionState {
     static let repeatInterval = TimeSpan.milliseconds(150)
     /// After this much silence, a coordinator skips an owner, and an owner releases a coordinator's contended locks.
     static let silenceMost = TimeSpan.milliseconds(750)
-    /// The maximum number of keys that are locked, merged or hinted in one batch.
-    static let pieceMax = 1_024
+
+    /// The time that is added to the timeouts of a large transaction, because each of its nodes is busy with some
+    /// steps, and silent, for a time that grows with the number of keys.
+    static func workTime(forKeys count: Int) -> TimeSpan {
+        .microseconds(40 * Int64(max(0, count - TransactionLimits.pieceKeys)))
+    }
+
     /// Whether this node has known the member records of all owners at some time since it started.
     var hasMetOwners = false
     var flushedAt: Instant?
+    /// When a transaction with a `workTime` was last seen in progress.
+    var largeSeenAt: Instant?
     /// Until this time, transactions do not leave out slow owners.
     var includesSlowOwnersUntil = Instant.start
     /// Keys for which a holder's record differed from the one that was read.
@@ -184,7 +191,11 @@ final class Participation {
         LockGrantTable.LockGrant(holder: self.id.coordinator, tag: self.id.number, until: .distantFuture, part: self)
     }
 
+    var workTime: TimeSpan { TransactionState.workTime(forKeys: self.names.count) }
+
     /// Whether the transaction is past its locking phase and its coordinator has long been silent. The same keys may be
     /// unlocked at other owners.
-    func isOverdue(at now: Instant) -> Bool { self.phase != .locking && now.since(self.heardAt) >= QuietPeers.most }
+    func isOverdue(at now: Instant) -> Bool {
+        self.phase != .locking && now.since(self.heardAt) >= QuietPeers.most + self.workTime
+    }
 }

@@ -38,6 +38,9 @@ extension Node {
     /// When this node last took part in choosing the cutoff time of a flush.
     package var lastFlush: Instant? { self.transactions.flushedAt }
 
+    /// When a transaction with many keys on this node was last seen in progress.
+    package var lastLargeTransaction: Instant? { self.transactions.largeSeenAt }
+
     // MARK: - Inputs
 
     /// Handles a request from the executor.
@@ -61,6 +64,9 @@ extension Node {
             }
         case .extend(let id, let names):
             if let coordination = self.takeUp(id, target) { self.lock(names, for: coordination, waits: false) }
+        case .add(let id, let writes):
+            guard let coordination = self.takeUp(id, target), self.add(writes, to: coordination) else { return }
+            self.reply(coordination, .transacted)
         case .commit(let id, let writes):
             if let coordination = self.takeUp(id, target) { self.commit(coordination, writes) }
         case .validate(let id):
@@ -148,6 +154,7 @@ extension Node {
         }
         let due = self.transactions.parts.values.filter { now >= $0.recoverAt || now.since($0.since) >= Attempt.delay }
         for part in due.sorted(by: { $0.id < $1.id }) {
+            if part.workTime > .zero, !part.isOverdue(at: now) { self.transactions.largeSeenAt = now }
             self.expireWaiting(for: part)
             self.expireLocks(of: part)
             if now >= part.recoverAt { self.recover(part, random: &random) }
@@ -179,7 +186,7 @@ extension Node {
             for (_, id, message) in inbox { self.onTransaction(from: self.me, id, message) }
             if self.transactions.inbox.isEmpty {
                 // Keep the array's memory for the next messages.
-                inbox.removeAll(keepingCapacity: inbox.count <= TransactionState.pieceMax)
+                inbox.removeAll(keepingCapacity: inbox.count <= TransactionLimits.pieceKeys)
                 self.transactions.inbox = inbox
             }
         }

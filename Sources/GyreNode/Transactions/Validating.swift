@@ -58,7 +58,7 @@ extension Node {
     /// Reads the next digests, or votes if all have matched.
     mutating func continueValidation(of request: VoteRequest, in part: Participation) {
         invariant(part.phase == .locking && part.pending == 0, "a validation continues before the disk has answered")
-        for read in part.uncompared.prefix(TransactionState.pieceMax) {
+        for read in part.uncompared.prefix(TransactionLimits.pieceKeys) {
             let name = part.names[Int(read.position)]
             let tag = self.diskTag(.transaction(.compare(part, name, digest: read.digest)))
             self.wait(for: tag.rawValue, part)
@@ -67,7 +67,7 @@ extension Node {
             let depth: ReadDepth = part.earlierPromises[name] == nil ? .digest : .tail(after: .start)
             self.issue(.read(tag, name, depth))
         }
-        part.uncompared = part.uncompared.dropFirst(TransactionState.pieceMax)
+        part.uncompared = part.uncompared.dropFirst(TransactionLimits.pieceKeys)
         guard part.pending == 0 else { return }
         guard let preparation = request.preparation else {
             part.voteRequest = nil

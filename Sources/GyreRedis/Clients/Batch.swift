@@ -8,6 +8,7 @@ final class Batch: Work {
     enum Part {
         case command(Command, Arguments, [ObjectName])
         case script(Script)
+        case listing(TransactionListing)
         /// A `PUBLISH`, whose message is sent after the commit.
         case publish(ByteBuffer, channel: ByteBuffer)
         /// A command about the connection or the server, which runs after the commit.
@@ -41,12 +42,12 @@ final class Batch: Work {
     private var replies: [Reply] = []
     /// The result of the next part, if it has run on a background thread.
     private var background: BackgroundResult?
+    /// The progress of the next part, if that is a listing.
+    private var listing: TransactionListing?
     /// The single reply that replaces all others if the batch writes nothing.
     private var refusal: Reply?
     /// The memory for the replies.
     private var reservation: Reservation
-    /// The size of the replies to earlier batches of the same `EXEC`.
-    var earlierReplyBytes = 0
     /// For a `PipelineGroup`, the end index in `parts` of each command. The batch may stop early at these indices.
     var commandEnds: Set<Int> = []
     /// The indices of the parts whose keys are already counted in the node's traffic.
@@ -77,7 +78,7 @@ final class Batch: Work {
             case .script(let script):
                 names.formUnion(script.names)
                 scripts.append(script)
-            case .publish, .later, .refused: break
+            case .listing, .publish, .later, .refused: break
             }
         }
         (self.parts, self.names, self.scripts) = (parts, names.sorted(), scripts)
@@ -102,10 +103,11 @@ final class Batch: Work {
     }
 
     private var mode: Executor.Mode {
-        guard !self.hasScript, !self.isReadOnly else { return self.isReadOnly ? [.readOnly, .exclusive] : .exclusive }
+        let mode: Executor.Mode = self.isReadOnly ? [.readOnly, .exclusive] : .exclusive
+        guard !self.hasScript else { return mode }
         for case .command(let command, let arguments, _) in self.parts
-        where !command.flags(for: arguments).contains(.headOnly) { return .exclusive }
-        return [.exclusive, .headOnly]
+        where !command.flags(for: arguments).contains(.headOnly) { return mode }
+        return mode.union(.headOnly)
     }
 
     /// Adds the batch's scripts to the node's cache, because a later `EVALSHA` in the pipeline relies on them.
@@ -198,6 +200,7 @@ final class Batch: Work {
         case .script:
             let count = self.consecutiveScriptCount(withinCommand: took >= Self.turnMost)
             return .paused { self.runScripts(count, in: $0) }
+        case .listing(let initial): return self.advance(self.listing.take() ?? initial, in: &transaction)
         case .publish(let message, let channel):
             transaction.messages.append((message, channel))
             reply = .count(self.service.subscribers(of: channel))
@@ -207,9 +210,32 @@ final class Batch: Work {
         return self.keep(reply, bytes: reply.bytesExpected).map(self.abandon) ?? .unfinished
     }
 
+    private func advance(_ listing: consuming TransactionListing, in transaction: inout Transaction) -> Progress {
+        switch listing.step(in: &transaction) {
+        case .reply(let reply): return self.keep(reply, bytes: reply.bytesExpected).map(self.abandon) ?? .unfinished
+        case .read(let names):
+            self.listing = listing
+            transaction.missing = names
+            return .paused(self.readMissing)
+        case .list(let request):
+            self.listing = listing
+            return .paused { self.list(request, in: $0) }
+        }
+    }
+
+    private func list(_ request: ListRequest, in execution: Execution) {
+        self.service.ask(.list(request)) { response in
+            do { try self.listing?.add(response, in: execution.transaction, for: self.user.rights()) } catch {
+                self.refusal = Reply(thrown: error)
+                return execution.abandon()
+            }
+            execution.resume()
+        }
+    }
+
     /// Stores a reply. Returns an error reply if there is no room for it.
     private func keep(_ reply: Reply, bytes: Int) -> Reply? {
-        guard self.earlierReplyBytes + self.reservation.bytes + bytes <= Reply.bytesMax else { return .tooLong }
+        guard self.reservation.bytes + bytes <= Reply.bytesMax else { return .tooLong }
         guard self.reservation.grow(by: bytes) else { return .overloaded }
         self.replies.append(reply)
         return nil
@@ -269,6 +295,7 @@ final class Batch: Work {
         for call in self.calls { call.tracked?.forget() }
         self.replies = []
         self.background = nil
+        self.listing = nil
         self.refusal = nil
         self.scriptsRun = 0
         self.hasUnreservedGrowth = false
@@ -278,8 +305,7 @@ final class Batch: Work {
 
     func finish(_ error: ExecutionError?) {
         self.reservation.bytes = 0
-        // A batch that is too large is split and run again, and the smaller batches then count the traffic.
-        if error != .tooLarge { self.noteTraffic() }
+        self.noteTraffic()
         let replies = self.replies.takeAll()
         let refusal = error == nil || error == .abandoned ? self.refusal : error.map(Reply.init)
         if refusal == nil {
@@ -296,12 +322,12 @@ final class Batch: Work {
             refusal.map { .failure(Refusal(reply: $0, cause: error, failedPart: failedPart)) } ?? .success(replies))
     }
 
-    /// Records the buckets that the batch may have written. Call this after it has run.
-    func noteWrites(in written: inout WrittenBuckets) {
+    /// Records the keys that the batch may have written. Call this after it has run.
+    func noteWrites(in written: inout ConnectionWrites) {
         for case .command(let command, _, let names) in self.parts where command.flags.contains(.write) {
             written.note(names)
         }
-        for script in self.scripts { written.note(script.fate.used.lazy.filter(\.value).map(\.key)) }
+        for script in self.scripts { written.note(script.fate.used.filter(\.value).keys.sorted()) }
     }
 
     /// Counts the batch's keys in the node's traffic, once regardless of restarts.

@@ -46,13 +46,12 @@ extension Client {
         }
     }
 
-    /// Adds a job to the pipeline.
+    /// Adds a job to the pipeline. `bucket` is the bucket of its keys, if that is not the selected database.
     func enter(
-        _ access: KeyAccess, _ operation: OperationKind, bytes: Int, values: Int = 0, tokens: Set<UInt64> = [],
+        _ access: KeyAccess, _ operation: OperationKind, bytes: Int, values: Int = 0, in bucket: ByteBuffer? = nil,
         joins: @autoclosure () -> Batch.Part? = nil, _ job: @escaping Command.Job
     ) {
-        guard let command = self.admit(access, operation, bytes: bytes, values: values) else { return }
-        command.tokens = tokens
+        guard let command = self.admit(access, operation, bytes: bytes, values: values, in: bucket) else { return }
         self.schedule(command, .job(job))
         guard command.start != nil else { return }
         command.call = self.dispatched.map(self.call)
@@ -66,24 +65,10 @@ extension Client {
         guard let command = self.admit(access, row.operation, bytes: request.valueBytes, values: isWrite ? 0 : 1) else {
             return
         }
-        if isWrite, arguments.count == 3 { command.written = arguments[2] }
-        let blocker = self.schedule(command, .plain(request, row, arguments))
-        if command.start != nil {
-            command.call = self.call(row, arguments)
-            self.noteWaiting(command, joins: .command(row, arguments, [name]))
-        }
-        guard let blocker, let written = blocker.written, !isWrite, command.stages == nil else { return }
-        // A tracking client must read the key, because a newer write may be announced to it before this reply.
-        guard self.tracker == nil else { return }
-        // A `SET` that began before this read arrived may already have been replaced by another client's write.
-        let hasBegunEarlier = blocker.start == nil && blocker.startedAt < command.startedAt
-        if hasBegunEarlier, self.service.host.usesBallots(in: name.bucket) { return }
-        // The read will return the value of that `SET`, so no later command has to wait for it.
-        self.pipeline.touch(command, .none)
-        command.joinable = nil
-        (command.readsEarlierWrite, command.replyBytes, command.values) = (true, written.readableBytes, 0)
-        self.bufferedBytes += written.readableBytes
-        self.expectedValues -= 1
+        self.schedule(command, .plain(request, row, arguments))
+        guard command.start != nil else { return }
+        command.call = self.call(row, arguments)
+        self.noteWaiting(command, joins: .command(row, arguments, [name]))
     }
 
     /// Prepares a waiting command so that it can run in a `PipelineGroup` as `part`.
@@ -102,7 +87,6 @@ extension Client {
 
     /// Records that a command has to wait. A waiting write runs even if the client disconnects.
     func noteWaiting(_ command: PendingCommand, joinable: Joinable?) {
-        guard command.stages == nil else { return }
         command.joinable = joinable
         guard command.access.isWrite else { return }
         command.isDelayedWrite = true
@@ -115,18 +99,19 @@ extension Client {
     }
 
     /// Appends a command to the pipeline. If there is no memory for it, replies with an error and returns nil.
-    func admit(_ access: KeyAccess, _ operation: OperationKind, bytes: Int, values: Int) -> PendingCommand? {
+    func admit(_ access: KeyAccess, _ operation: OperationKind, bytes: Int, values: Int, in bucket: ByteBuffer? = nil)
+        -> PendingCommand?
+    {
         guard self.service.requests.admits(bytes) else {
-            if access.isWrite { self.filling?.hasFailed = true }
             self.reply(.overloaded)
             return nil
         }
         var access = access
-        if self.filling != nil { access.isPlainSet = false }
+        if access.usesKeys, self.service.host.usesBallots(in: bucket ?? self.state.bucket) { access.makeStrict() }
         // During a ring change, two writes of one key may take different routes, or one may be refused and sent again.
-        if access.isBlindWrite, self.service.host.isRingChanging { access.mode = .update }
+        if access.mode == .write, self.service.host.isRingChanging { access.mode = .update }
         let command = PendingCommand(access, operation, bytes: bytes, of: self)
-        (command.values, command.stages) = (values, self.filling)
+        command.values = values
         command.row = self.uncounted.take()
         if self.service.slowLog.recordsCommands, command.row != nil { command.slowLogCandidate = self.dispatched }
         self.pipeline.append(command)
@@ -135,9 +120,8 @@ extension Client {
         return command
     }
 
-    /// Starts a command or makes it wait. Returns the command that it waits for, if any.
-    @discardableResult
-    func schedule(_ command: PendingCommand, _ start: PendingCommand.Start) -> PendingCommand? {
+    /// Starts a command or makes it wait.
+    func schedule(_ command: PendingCommand, _ start: PendingCommand.Start) {
         if let delayed = self.delayedWrite {
             // Keep the delayed write waiting only if this command or another one may share its transaction.
             let needsOwnCommit = command.access.isWrite && command.access.follows(delayed.access)
@@ -145,19 +129,11 @@ extension Client {
         } else if self.hasMoreInput, self.pipeline.count == 1, command.mayLeadGroup {
             command.start = start
             self.delayedWrite = command
-            return nil
+            return
         }
-        if let stages = command.stages, !stages.add(command) {
-            command.start = start
-            return nil
-        }
-        guard let blocker = self.pipeline.blocker(of: command) else {
-            self.start(command, start)
-            return nil
-        }
+        guard let blocker = self.pipeline.blocker(of: command) else { return self.start(command, start) }
         command.start = start
         blocker.followers.append(command)
-        return blocker
     }
 
     /// Called when the connection has run all received commands, or may not run any more for now.
@@ -220,8 +196,7 @@ extension Client {
         }
         (command.request.bytes, command.start, command.call) = (0, nil, nil)
         command.joinable = nil
-        if reply.isError, command.access.isWrite { self.written.note(failure: reply, behindWaits: command.waitsBefore) }
-        let written = command.written.take()
+        if reply.isError, command.access.isWrite { self.written.note(failure: reply) }
         if command === self.pipeline.first {
             self.send(reply, of: command)
             while let next = self.pipeline.first, let reply = next.reply {
@@ -232,38 +207,17 @@ extension Client {
             (command.reply, command.replyBytes) = (reply, reply.bytesExpected)
             self.bufferedBytes += command.replyBytes
         }
-        if !command.followers.isEmpty { self.resumeFollowers(of: command, written: reply.isError ? nil : written) }
+        if !command.followers.isEmpty { self.resumeFollowers(of: command) }
         guard command.outlivesClient, self.outliving > 0 else { return }
         self.outliving -= 1
-        if let stages = command.stages.take() { self.noteEnd(of: command, reply, in: stages) }
         if self.outliving == 0, !self.isConnected { self.dropPending() }
     }
 
-    private func resumeFollowers(of command: PendingCommand, written: ByteBuffer?) {
+    private func resumeFollowers(of command: PendingCommand) {
         var followers = command.followers.takeAll()
         // Restore pipeline order. A command that first waited for a different one may have been appended late.
         followers.sort { $0.number &- command.number < $1.number &- command.number }
-        for follower in followers {
-            if follower.readsEarlierWrite { self.read(follower, written: written) } else { self.resume(follower) }
-        }
-    }
-
-    /// Completes a `GET` after the preceding `SET` of its key has ended. `written` is nil if the `SET` failed.
-    private func read(_ command: PendingCommand, written: ByteBuffer?) {
-        if let written { return self.complete(command, .bulk(written)) }
-        guard self.pipeline.contains(command) else { return }
-        // The write failed or has an unknown outcome, so the key must be read. The read must not see later writes.
-        self.bufferedBytes -= command.replyBytes
-        (command.readsEarlierWrite, command.replyBytes) = (false, 0)
-        guard !self.pipeline.isOvertaken(command) else {
-            return self.complete(
-                command,
-                .error(
-                    "ERR this pipelined read has no valid result: the write before it failed, "
-                        + "and a later write to the same key follows it; retry the read"))
-        }
-        self.pipeline.touch(command, command.access)
-        self.resume(command)
+        for follower in followers { self.resume(follower) }
     }
 
     /// Sends the reply of the first command, and `-OVERLOADED` for each command that was refused directly after it.

@@ -7,7 +7,7 @@ import NIOCore
 /// One Redis client of a node, without its socket. It receives commands and passes the replies to its connection in
 /// order.
 ///
-/// Commands that arrive together run concurrently, and a client reads its own writes (`Pipeline`).
+/// Commands that arrive together share their requests to other nodes where they can (`Pipeline`).
 package final class Client {
     let service: RedisService
     /// Nil once the client has disconnected.
@@ -50,8 +50,8 @@ package final class Client {
     private(set) var dispatched: (Command, Arguments)?
     /// The statistics row of the dispatched command, until it is counted or a `PendingCommand` takes it over.
     var uncounted: CommandRow?
-    /// The `EXEC` whose commands are being added to the pipeline, if they run individually.
-    var filling: ExecStages?
+    /// Whether the dispatched command belongs to an `EXEC`, so that it must not block.
+    var isInExec = false
     /// Whether the connection has more input, and will call `endInput` once it has run the commands in it.
     package var hasMoreInput = false
     /// The first write of a pipeline, while it waits for the commands that may share its transaction.
@@ -66,7 +66,7 @@ package final class Client {
     var subscriber: Subscriber?
     /// Nil unless `CLIENT TRACKING` is on.
     var tracker: Tracker?
-    var written = WrittenBuckets()
+    var written = ConnectionWrites()
 
     /// `number` is the serial number of the connection on this node.
     package init(number: UInt64, of service: RedisService, over connection: any Connection) {
@@ -79,6 +79,8 @@ package final class Client {
     }
 
     var isConnected: Bool { self.connection != nil }
+    /// The blocks of the `SlotMap` that the client's listings cover, or nil for all.
+    var listedBlocks: Set<Int>? { self.service.clusterMode.redirection(for: self)?.listedBlocks }
     /// The number of replies that have not been sent yet.
     package var pendingCount: Int { self.pipeline.count }
     package var isBlocked: Bool { self.blocked != nil }
@@ -197,19 +199,21 @@ package final class Client {
             guard !command.flags.contains(.write) else {
                 self.written.note(names)
                 return self.enter(
-                    KeyAccess(.update, names), command.operation, bytes: arguments.keptBytes, job)
+                    KeyAccess(.update, names), command.operation, bytes: arguments.keptBytes, in: names.first?.bucket,
+                    job)
             }
             // A listing counts as 128 expected values, which keeps other commands from starting while it runs.
             let values = names.isEmpty ? 128 : 1
             self.enter(
-                KeyAccess(.read, names), names.isEmpty ? .other : .get, bytes: arguments.keptBytes, values: values
+                KeyAccess(.read, names), names.isEmpty ? .other : .get, bytes: arguments.keptBytes, values: values,
+                in: names.first?.bucket
             ) { done in
                 job { done(self.bounded($0)) }
             }
             self.tracker?.onUntrackableRead(of: names)
         case .script(let kind):
             let script = try Script(
-                arguments, kind, isReadOnly: command.flags.contains(.readOnly), self.state)
+                arguments, kind, isReadOnly: command.flags.contains(.readOnly), self.state, listing: self.listedBlocks)
             self.enter(
                 Batch(
                     [.script(script)], [self.call(command, arguments)], of: self.user, isReadOnly: script.isReadOnly,
@@ -221,7 +225,7 @@ package final class Client {
                 defer { service.publish(arguments[2], on: channel) }
                 return .count(service.subscribers(of: channel))
             }
-            guard self.pipeline.isEmpty, self.filling == nil else {
+            guard self.pipeline.isEmpty else {
                 // A subscriber must get the reply before its own message, so its `PUBLISH` cannot join a `Batch`.
                 let part: Batch.Part? = self.isSubscribed ? nil : .publish(arguments[2], channel: channel)
                 return self.enter(KeyAccess(.publish, []), .other, bytes: arguments.keptBytes, joins: part) {
@@ -247,7 +251,7 @@ package final class Client {
         }
         self.service.traffic.note(names, isWrite: isWrite)
         if isWrite { self.written.note(names) }
-        if command.flags.contains(.blocking), self.filling == nil, command.flags(for: arguments).contains(.blocking) {
+        if command.flags.contains(.blocking), command.flags(for: arguments).contains(.blocking) {
             return try self.block(command, arguments, names)
         }
         if command.flags.contains(.perKey), names.count > 1 || command.plain != nil {
@@ -295,7 +299,7 @@ package final class Client {
 
     /// Returns a job that records the flush in the audit log and then deletes all keys of the buckets.
     func flush(_ buckets: [ByteBuffer]) -> Command.Job {
-        for bucket in buckets { self.written.note(bucket) }
+        for bucket in buckets { self.written.note(flushOf: bucket) }
         return { [connection = self.connection, service = self.service] done in
             if buckets.contains(where: { Database.buckets.contains($0) }) { service.changeReporter.report(.flush) }
             guard let connection else { return Flush.begin(buckets, service, done) }

@@ -3,8 +3,8 @@ import GyreData
 import GyreMessages
 import NIOCore
 
-/// An `MGET`, `MSET`, `DEL` or `EXISTS` outside of a transaction. A read, or a write that cannot be one transaction,
-/// runs as one concurrent command per key, and the replies are combined.
+/// An `MGET`, `MSET`, `DEL` or `EXISTS` outside of a transaction. A read runs as one concurrent command per key,
+/// and the replies are combined. So does a write in available mode that lacks a majority of some key's owners.
 final class PerKeyCommand {
     fileprivate let command: Command
     fileprivate let arguments: Arguments
@@ -37,6 +37,11 @@ final class PerKeyCommand {
         self.reservation = Reservation(in: client.service.memory)
         var seen: Set<ObjectName> = []
         self.parts = names.indices.reversed().filter { seen.insert(names[$0]).inserted }.reversed()
+        guard seen.count <= TransactionLimits.keysMax else {
+            throw ReplyError(
+                limit: "TOOLARGE this command can name at most \(TransactionLimits.keysMax) keys; "
+                    + "split it into several commands")
+        }
         let repeatsReads = !command.flags.contains(.write) && seen.count < names.count
         self.counts = repeatsReads ? Dictionary(names.map { ($0, 1) }, uniquingKeysWith: +) : [:]
     }
@@ -50,11 +55,7 @@ final class PerKeyCommand {
         guard self.parts.count > 1, service.executor.isTransaction(self.parts.map { self.names[$0] }) else {
             return self.runEach(done: done)
         }
-        CommandWork.run(self.command, self.arguments, self.names, tracked: self.tracked, service) { outcome in
-            guard outcome == .failure(.tooLarge) else { return done(outcome.reply) }
-            service.host.count(.split)
-            self.runEach(done: done)
-        }
+        CommandWork.run(self.command, self.arguments, self.names, tracked: self.tracked, service) { done($0.reply) }
     }
 
     private func read(done: @escaping (Reply) -> Void) {
@@ -80,7 +81,7 @@ final class PerKeyCommand {
 
     private func runEach(done: @escaping (Reply) -> Void) {
         self.replies = Array(repeating: .null, count: self.parts.count)
-        Fanout.run(self.parts.count, bringingValues: self.listsValues) { part, fanout in
+        Fanout.run(self.parts.count, bringingValues: self.listsValues, on: self.client.service.host) { part, fanout in
             self.run(self.parts[part]) { outcome in
                 let bytes = self.keep(outcome, of: part)
                 // Free the results so far. Reads in flight are awaited, and their results are dropped too.
@@ -88,11 +89,7 @@ final class PerKeyCommand {
                     self.release()
                     fanout.stop()
                 }
-                // Cached keys are answered synchronously, so yield to other clients during a long list of keys.
-                guard part >= TransactionLimits.keysMax, self.client.service.host.isTurnOver else {
-                    return fanout.end(bytes: bytes)
-                }
-                self.client.service.host.goOnLater { fanout.end(bytes: bytes) }
+                fanout.end(bytes: bytes)
             }
         } finish: {
             let reply =
@@ -188,11 +185,10 @@ extension Client {
         let command = split.command
         let isBlind = command.flags.contains(.write) && command.plain != nil && split.tracked == nil
         var mode: KeyAccess.Mode = command.flags.contains(.write) ? .update : .read
-        if isBlind { mode = split.names.isOneKey ? .write : .writeSeveral }
+        if isBlind, split.names.isOneKey { mode = .write }
         self.enter(
             KeyAccess(mode, split.names), command.operation, bytes: split.arguments.keptBytes,
             values: isBlind ? 0 : split.names.count,
-            tokens: mode == .writeSeveral ? Set(split.names.map(\.token.rawValue)) : [],
             joins: .command(command, split.arguments, split.names), split.run)
     }
 }

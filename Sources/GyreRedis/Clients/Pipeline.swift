@@ -8,10 +8,8 @@ struct KeyAccess {
     /// The kind of access.
     enum Mode {
         case none, read
-        /// Writes without a lock. Used only while the ring is not changing.
+        /// Writes one key without a lock. Used only in available mode, while the ring is not changing.
         case write
-        /// Overwrites several keys, which are listed in `PendingCommand.tokens`.
-        case writeSeveral
         /// Writes one key, through that key's queue in the executor.
         case queued
         /// Any other write.
@@ -23,8 +21,10 @@ struct KeyAccess {
     var mode: Mode
     /// The token of the key, or nil for several keys or all keys.
     let token: UInt64?
-    /// Whether the command is a plain `SET` outside `EXEC`. This stays true if a ring change alters `mode`.
-    var isPlainSet: Bool
+    /// Whether the command is a plain `SET` in available mode. This stays true if a ring change alters `mode`.
+    private(set) var isPlainSet: Bool
+    /// Whether the keys are strict, so that the command keeps its order with all reads and writes of its connection.
+    private(set) var isStrict = false
 
     /// Touches no key.
     static let none = KeyAccess(.none, [])
@@ -42,17 +42,24 @@ struct KeyAccess {
         self.init(mode, token: names.isOneKey ? names[0].token.rawValue : nil)
     }
 
-    var isWrite: Bool { self.isBlindWrite || self.mode == .update || self.mode == .queued }
-    var isBlindWrite: Bool { self.mode == .write || self.mode == .writeSeveral }
+    var isWrite: Bool { self.mode == .write || self.mode == .update || self.mode == .queued }
+    var usesKeys: Bool { self.mode != .none && self.mode != .publish }
 
-    /// Whether this command must wait for the earlier command `other`. Writes take effect in order, even on different
-    /// keys.
+    mutating func makeStrict() {
+        self.isStrict = true
+        self.isPlainSet = false
+        if self.mode == .write { self.mode = .update }
+    }
+
+    /// Whether this command must wait for the earlier command `other`.
     ///
-    /// Plain `SET`s are the exception: making them wait, or joining them in a transaction, would make bulk loads
-    /// several times slower.
+    /// Available mode orders only the writes, and lets consecutive plain `SET`s overlap, which halves the cost of a
+    /// bulk load.
     func follows(_ other: KeyAccess) -> Bool {
-        guard self.isWrite, other.isWrite, !(self.isPlainSet && other.isPlainSet) else { return self.concerns(other) }
-        return !self.sharesQueue(with: other)
+        let isOrdered =
+            self.isStrict || other.isStrict
+            ? self.usesKeys && other.usesKeys : self.isWrite && other.isWrite && !(self.isPlainSet && other.isPlainSet)
+        return isOrdered ? !self.sharesQueue(with: other) : self.concerns(other)
     }
 
     /// Whether both commands go through the queue of the same key, which keeps their order.
@@ -62,11 +69,11 @@ struct KeyAccess {
 
     /// Whether this command must wait for `other` because of their keys. Plain writes of one key need not wait, because
     /// they take the same route to the same disk. Queued writes also stay in order.
-    func concerns(_ other: KeyAccess) -> Bool {
+    private func concerns(_ other: KeyAccess) -> Bool {
         switch (self.mode, other.mode) {
-        case (.publish, _): return other.isWrite || other.mode == .publish
+        case (.publish, _): return other.isWrite || other.isStrict || other.mode == .publish
         case (.none, _), (_, .none), (_, .publish), (.read, .read), (.write, .write), (.queued, .queued): return false
-        case (.read, _), (.write, _), (.writeSeveral, _), (.update, _), (.queued, _): break
+        case (.read, _), (.write, _), (.update, _), (.queued, _): break
         }
         if let token = self.token, let otherToken = other.token { return token == otherToken }
         return true
@@ -88,8 +95,6 @@ final class PendingCommand {
     }
 
     let access: KeyAccess
-    /// The tokens of the keys if the mode is `writeSeveral`. Otherwise empty.
-    var tokens: Set<UInt64> = []
     let operation: OperationKind
     /// The command's row in the statistics, or nil if this entry only holds a reply or a position in the pipeline.
     var row: CommandRow?
@@ -101,8 +106,6 @@ final class PendingCommand {
     let version: ProtocolVersion
     /// The serial number of the command on its connection.
     var number: UInt32 = 0
-    /// The number of `WAIT` commands that preceded this command.
-    let waitsBefore: Int
     var request: Reservation
     /// The number of values that the command is expected to return or to read.
     var values = 0
@@ -121,49 +124,35 @@ final class PendingCommand {
     var isDelayedWrite = false
     /// The commands that wait for this one to finish.
     var followers: [PendingCommand] = []
-    /// The value of a plain `SET`, which later reads of the key can return.
-    var written: ByteBuffer?
-    /// Whether this is a read that replies with the value of an earlier `SET` in the pipeline.
-    var readsEarlierWrite = false
     /// Whether the reply is suppressed.
     var isSilent: Bool
     /// Whether the pub/sub messages held back for this client are sent after this command's reply.
     var releasesMessages = false
     /// The number of commands directly after this one that were refused with `-OVERLOADED`.
     var refusedBehind = 0
-    /// The `EXEC` to which the command belongs, if its commands run individually.
-    var stages: ExecStages?
     /// Nil until the command has finished.
     var reply: Reply?
 
-    /// Whether the command runs even if its client disconnects first. This applies to the rest of an `EXEC`, to
-    /// `PUBLISH` and to delayed writes. Some clients send writes and close the connection without reading the replies.
-    var outlivesClient: Bool { self.stages != nil || self.access.mode == .publish || self.isDelayedWrite }
+    /// Whether the command runs even if its client disconnects first. This applies to `PUBLISH` and to delayed
+    /// writes. Some clients send writes and close the connection without reading the replies.
+    var outlivesClient: Bool { self.access.mode == .publish || self.isDelayedWrite }
 
     /// Whether this is a write that benefits from sharing a transaction with the following writes.
-    var mayLeadGroup: Bool { self.access.isWrite && !self.access.isPlainSet && self.stages == nil }
+    var mayLeadGroup: Bool { self.access.isWrite && !self.access.isPlainSet }
 
     init(
         _ access: KeyAccess, _ operation: OperationKind, bytes: Int, version: ProtocolVersion? = nil, of client: Client
     ) {
         (self.access, self.operation, self.version) = (access, operation, version ?? client.state.version)
         (self.startedAt, self.isSilent) = (client.service.host.instant, client.state.isSilent)
-        self.waitsBefore = client.written.waitsBegun
         self.request = Reservation(bytes, in: client.requests)
-    }
-
-    /// Whether two blind writes, of which at least one has several keys, have a key in common.
-    fileprivate func sharesKey(with other: PendingCommand) -> Bool {
-        if let token = self.access.token { return other.tokens.contains(token) }
-        if let token = other.access.token { return self.tokens.contains(token) }
-        return !self.tokens.isDisjoint(with: other.tokens)
     }
 }
 
 /// The commands of one connection whose replies have not been sent, in arrival order.
 ///
-/// A write waits for all earlier writes. Any command also waits for earlier commands that change its keys or read what
-/// it changes. Other commands run concurrently. Waiting commands later start together (`PipelineGroup`).
+/// A command waits for the earlier commands that it follows (`KeyAccess.follows`). Waiting commands later start
+/// together (`PipelineGroup`).
 struct Pipeline {
     private var commands = CircularBuffer<PendingCommand>(initialCapacity: 1)
     /// The access of each command, or `none` once it has finished. This is a separate array because every new command
@@ -173,8 +162,8 @@ struct Pipeline {
     private var head: UInt32 = 0
     /// The number of unfinished commands of each kind.
     private var (reads, writes, updates, queued) = (0, 0, 0, 0)
-    /// How many of `writes` belong to an `EXEC`.
-    private var execWrites = 0
+    /// The number of unfinished commands on strict keys.
+    private var strictCount = 0
 
     var count: Int { self.commands.count }
     var isEmpty: Bool { self.commands.isEmpty }
@@ -200,12 +189,12 @@ struct Pipeline {
     }
 
     private mutating func count(_ access: KeyAccess, _ change: Int) {
-        if access.mode == .write, !access.isPlainSet { self.execWrites += change }
+        if access.isStrict { self.strictCount += change }
         switch access.mode {
         case .none, .publish: break
         case .read: self.reads += change
         case .write: self.writes += change
-        case .update, .writeSeveral: self.updates += change
+        case .update: self.updates += change
         case .queued: self.queued += change
         }
     }
@@ -213,48 +202,21 @@ struct Pipeline {
     /// Returns the latest earlier command that must finish before `command` may start.
     @inline(__always)
     func blocker(of command: PendingCommand) -> PendingCommand? {
-        let place = self.place(of: command)
-        guard let first = command.stages?.firstNumber else { return self.blocker(of: command.access, before: place) }
-        // The first commands of the `EXEC` may already have left the pipeline.
-        let start = max(0, Int(Int32(truncatingIfNeeded: first &- self.head)))
-        return self.blocker(of: command, withinExec: start..<place) ?? self.blocker(of: command.access, before: start)
-    }
-
-    @inline(__always)
-    private func blocker(of access: KeyAccess, before end: Int) -> PendingCommand? {
+        let access = command.access
         // A fast path that avoids the scan if all commands are of one kind.
         switch access.mode {
         case .none: return nil
-        case .read: if self.writes + self.updates + self.queued == 0 { return nil }
-        case .write: if self.reads + self.updates + self.queued + self.execWrites == 0 { return nil }
-        case .queued, .update, .writeSeveral, .publish: break
+        case .read: if self.writes + self.updates + self.queued + self.strictCount == 0 { return nil }
+        case .write: if self.reads + self.updates + self.queued == 0 { return nil }
+        case .queued, .update, .publish: break
         }
-        for place in (0..<end).reversed() {
+        for place in (0..<self.place(of: command)).reversed() {
             let other = self.accesses[offset: place]
             if access.follows(other) { return self.commands[offset: place] }
             guard self.reads == 0, access.sharesQueue(with: other) else { continue }
             // Once an earlier command in the same key's queue has begun, all writes of other keys before it have
             // finished.
-            if self.commands[offset: place].start == nil, self.commands[offset: place].stages == nil { return nil }
-        }
-        return nil
-    }
-
-    /// Within an `EXEC`, only key conflicts matter, because its stages order the writes and may start a later one
-    /// first.
-    private func blocker(of command: PendingCommand, withinExec places: Range<Int>) -> PendingCommand? {
-        let access = command.access
-        switch access.mode {
-        case .none: return nil
-        case .read: if self.writes + self.updates + self.queued == 0 { return nil }
-        case .write: if self.reads + self.updates + self.queued == 0 { return nil }
-        case .queued: if self.reads + self.writes + self.updates == 0 { return nil }
-        case .update, .writeSeveral, .publish: break
-        }
-        for place in places.reversed() where access.concerns(self.accesses[offset: place]) {
-            let earlier = self.commands[offset: place]
-            if access.isBlindWrite, earlier.access.isBlindWrite, !command.sharesKey(with: earlier) { continue }
-            return earlier
+            if self.commands[offset: place].start == nil { return nil }
         }
         return nil
     }
@@ -262,13 +224,6 @@ struct Pipeline {
     /// The unfinished commands with their accesses, in order.
     var unfinished: some Sequence<(command: PendingCommand, access: KeyAccess)> {
         zip(self.commands, self.accesses).lazy.filter { $0.1.mode != .none }.map { (command: $0.0, access: $0.1) }
-    }
-
-    /// Whether a later command changes, or has changed, a key that `command` accesses.
-    func isOvertaken(_ command: PendingCommand) -> Bool {
-        self.commands.dropFirst(self.place(of: command) + 1).contains {
-            $0.access.mode != .read && command.access.concerns($0.access)
-        }
     }
 
     /// Removes the first command, which must have finished.
@@ -284,7 +239,6 @@ struct Pipeline {
             command.start = nil
             command.joinable = nil
             command.followers = []
-            command.stages = nil
         }
         self = Pipeline(head: self.head &+ UInt32(self.commands.count))
     }

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreData
 import GyreMessages
 
@@ -17,6 +18,8 @@ struct Joinable {
 }
 
 /// Waiting commands of one connection that run as one transaction. This keeps their order and needs only one commit.
+///
+/// A group that begins with a read has only reads. They take no locks, and are confirmed as one snapshot.
 struct PipelineGroup {
     struct Member {
         let command: PendingCommand
@@ -30,7 +33,7 @@ struct PipelineGroup {
     private static let partsMax = 2_048
     /// The maximum total size of the commands' arguments.
     private static let bytesMax = 4 << 20
-    /// The maximum number of consecutive plain `SET`s in a group. A longer series is cheaper to run individually.
+    /// The maximum number of consecutive plain `SET`s in available mode. A longer series is cheaper to run individually.
     private static let plainSetsMax = 16
     /// A command runs on its own after this many of its groups have failed. Otherwise each failing command of a
     /// pipeline would cost a transaction on the keys of all later ones.
@@ -42,9 +45,13 @@ struct PipelineGroup {
     private var bytes = 0
     /// How many plain `SET`s are at the end of `members`.
     private var plainSets = 0
+    /// How many reads at the end of `members` would make the group lock further keys.
+    private var extraReads = 0
+    private let isReadOnly: Bool
 
     /// Collects `leader`, which may start now, and the following commands that can start with it.
     init(leader: PendingCommand, in pipeline: Pipeline) {
+        self.isReadOnly = !leader.access.isWrite
         // The accesses of the unfinished commands that are not in the group.
         var outside: [KeyAccess] = []
         for (command, access) in pipeline.unfinished {
@@ -53,21 +60,23 @@ struct PipelineGroup {
                 self.members.removeLast(self.plainSets)
                 return
             }
-            // No write may overtake another one.
-            guard !access.isWrite else { return }
+            guard !access.isWrite, !access.isStrict else { break }
             outside.append(access)
         }
+        // No write depends on these reads, so they form the next group, which needs no locks.
+        if !self.isReadOnly { self.members.removeLast(self.extraReads) }
     }
 
     /// Adds a command if it can begin now as a part of the group.
     private mutating func admit(_ command: PendingCommand, _ access: KeyAccess, besides outside: [KeyAccess]) -> Bool {
         guard let start = command.start, let joinable = command.joinable else { return false }
         if let first = self.members.first, first.joinable.calls[0].user !== joinable.calls[0].user { return false }
-        guard !outside.contains(where: access.concerns) else { return false }
+        guard !self.isReadOnly || access.mode == .read, !outside.contains(where: access.follows) else { return false }
         let tokens = joinable.names.map(\.token.rawValue)
         let new = tokens.count { !self.tokens.contains($0) }
-        // Leave out a read of other keys, because the group would lock them needlessly.
-        if access.mode == .read, new > 0 || joinable.hasScript { return false }
+        let isExtraRead = access.mode == .read && (new > 0 || joinable.hasScript || self.extraReads > 0)
+        // In available mode, such a read need not keep its order.
+        if isExtraRead, !access.isStrict { return false }
         guard self.tokens.count + new <= Self.keysMax, self.partCount + joinable.parts.count <= Self.partsMax,
             self.bytes + command.request.bytes <= Self.bytesMax
         else { return false }
@@ -76,6 +85,7 @@ struct PipelineGroup {
         self.partCount += joinable.parts.count
         self.bytes += command.request.bytes
         self.plainSets = access.isPlainSet ? self.plainSets + 1 : 0
+        self.extraReads = isExtraRead ? self.extraReads + 1 : 0
         return true
     }
 
@@ -92,7 +102,8 @@ struct PipelineGroup {
     /// All commands as one batch.
     func batch(_ service: RedisService) -> Batch {
         let calls = self.members.flatMap(\.joinable.calls)
-        let batch = Batch(self.members.flatMap(\.joinable.parts), calls, of: calls[0].user, service)
+        let parts = self.members.flatMap(\.joinable.parts)
+        let batch = Batch(parts, calls, of: calls[0].user, isReadOnly: self.isReadOnly, service)
         var end = 0
         for member in self.members {
             if member.joinable.isCounted { batch.countedParts.insert(end) }
@@ -119,7 +130,7 @@ struct PipelineGroup {
 extension Client {
     /// Starts `leader` together with the following commands. Returns false if it should start on its own.
     func beginGroup(with leader: PendingCommand) -> Bool {
-        guard leader.joinable != nil, leader.access.isWrite else { return false }
+        guard leader.joinable != nil, leader.access.isWrite || leader.access.isStrict else { return false }
         let group = PipelineGroup(leader: leader, in: self.pipeline)
         guard group.isWorthwhile else { return false }
         let batch = group.batch(self.service)
@@ -129,7 +140,9 @@ extension Client {
             command.start = nil
             command.startedAt = beganAt
             // A later write of the same key must not enter that key's queue while the transaction runs.
-            if command.access.isWrite { self.pipeline.touch(command, KeyAccess(.update, token: command.access.token)) }
+            var access = KeyAccess(.update, token: command.access.token)
+            if command.access.isStrict { access.makeStrict() }
+            if command.access.isWrite { self.pipeline.touch(command, access) }
         }
         batch.run { result in
             batch.noteWrites(in: &self.written)
@@ -170,7 +183,9 @@ extension Client {
         for member in left { member.command.start = member.start }
         for (member, reply) in zip(group.members, replies) {
             if member.command.values > 0 { self.pace.note(reply.bytesExpected) }
-            self.complete(member.command, reply)
+            // The metrics count a `GET` of a missing key as a miss.
+            let isMiss = if case (.plain, .null) = (member.start, reply) { true } else { false }
+            self.complete(member.command, reply, isMiss ? .notFound(context: VersionVector()) : nil)
         }
         for member in left { self.resume(member.command) }
     }

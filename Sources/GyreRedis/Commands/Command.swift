@@ -35,16 +35,13 @@ package final class Command: Sendable {
         static let readsAnyKey = Flags(rawValue: 1 << 24)
         /// The command does not read values.
         static let headOnly = Flags(rawValue: 1 << 13)
-        /// The command may make data available to a consumer, as a push does, so the earlier writes must be visible
-        /// first.
-        static let feedsConsumers = Flags(rawValue: 1 << 14)
         /// The command counts as a delete in metrics.
         static let deletes = Flags(rawValue: 1 << 15)
         /// After `MULTI`, the command runs immediately instead of being queued.
         static let notQueued = Flags(rawValue: 1 << 16)
         /// The command is refused after `MULTI`.
         static let noMulti = Flags(rawValue: 1 << 17)
-        /// The command accesses keys that no lock covers, so it is refused after `WATCH`.
+        /// The command cannot be part of a transaction, so `MULTI` accepts it only alone and without `WATCH`.
         static let notIsolated = Flags(rawValue: 1 << 18)
         /// A subscribed RESP2 client may send the command.
         static let whileSubscribed = Flags(rawValue: 1 << 19)
@@ -132,7 +129,8 @@ package final class Command: Sendable {
         _ name: String, arity: Int, _ flags: Flags, keys: Keys = .none,
         run: @escaping @Sendable (Arguments, Client) throws -> Job
     ) -> Command {
-        Command(name, arity: arity, flags.union(.notIsolated), keys: keys, handler: .server(run))
+        let flags = flags.isSuperset(of: [.readOnly, .walks]) ? flags : flags.union(.notIsolated)
+        return Command(name, arity: arity, flags, keys: keys, handler: .server(run))
     }
 
     // MARK: - Derived properties
@@ -164,6 +162,8 @@ package final class Command: Sendable {
 
     /// Whether the command is queued for `EXEC` after `MULTI`.
     package var isQueued: Bool { !self.flags.contains(.notQueued) }
+    /// Whether the command lists or counts the keys of a database.
+    var isListing: Bool { self.flags.isSuperset(of: [.readOnly, .walks]) }
     /// Whether this is `FLUSHDB` or `FLUSHALL`.
     package var isFlush: Bool { self.flags.isSuperset(of: [.write, .walks]) }
     /// The permissions that a client needs on its database, or nil if the command has no keys.

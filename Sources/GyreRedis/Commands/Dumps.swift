@@ -13,7 +13,7 @@ enum Dumps {
         ]
         // `MIGRATE` on a Redis Cluster node sends `RESTORE-ASKING`.
         + ["restore", "restore-asking"].map {
-            Command($0, arity: -4, [.write, .denyOOM, .feedsConsumers, .storesArgument], run: Self.restore)
+            Command($0, arity: -4, [.write, .denyOOM, .storesArgument], run: Self.restore)
         }
 
     private static func options(_ arguments: Arguments) throws -> (mayReplace: Bool, isMoment: Bool) {

@@ -13,14 +13,14 @@ enum Keys {
         Command("touch", arity: -2, [.readOnly, .fast, .headOnly, .perKey], keys: .all, run: Self.exists),
         Command("type", arity: 2, [.readOnly, .fast, .headOnly]) { _, transaction in .simple(transaction.key.typeName)
         },
-        Command("rename", arity: 3, [.write, .feedsConsumers], keys: .firstTwo, run: Self.rename(onlyIfNew: false)),
+        Command("rename", arity: 3, .write, keys: .firstTwo, run: Self.rename(onlyIfNew: false)),
         Command(
-            "renamenx", arity: 3, [.write, .fast, .feedsConsumers], keys: .firstTwo, run: Self.rename(onlyIfNew: true)),
+            "renamenx", arity: 3, [.write, .fast], keys: .firstTwo, run: Self.rename(onlyIfNew: true)),
         Command(
-            "copy", arity: -3, [.write, .denyOOM, .feedsConsumers],
+            "copy", arity: -3, [.write, .denyOOM],
             keys: .firstTwo.inBucket { $1 == 2 ? try Self.copyOptions($0).bucket : nil }, run: Self.copy),
         Command(
-            "move", arity: 3, [.write, .fast, .feedsConsumers],
+            "move", arity: 3, [.write, .fast],
             keys: Command.Keys(
                 first: 1, last: 1, step: 1, bucket: { $1 == 0 ? Database.buckets[try $0.database(2)] : nil },
                 isInTwoBuckets: true)

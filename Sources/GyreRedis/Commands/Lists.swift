@@ -6,8 +6,8 @@ import NIOCore
 
 enum Lists {
     private static let ends: (Keyword, Keyword) = ("LEFT", "RIGHT")
-    private static let pushes: Command.Flags = [.write, .denyOOM, .fast, .feedsConsumers]
-    private static let moves: Command.Flags = [.write, .denyOOM, .feedsConsumers]
+    private static let pushes: Command.Flags = [.write, .denyOOM, .fast]
+    private static let moves: Command.Flags = [.write, .denyOOM]
 
     static let commands: [Command] = [
         Command("lpush", arity: -3, Self.pushes, run: Self.push(atHead: true)),
@@ -68,7 +68,7 @@ enum Lists {
             transaction.notify(.list, "ltrim", isRemoval: true)
             return .ok
         },
-        Command("linsert", arity: 5, [.write, .denyOOM, .feedsConsumers], run: Self.insert),
+        Command("linsert", arity: 5, [.write, .denyOOM], run: Self.insert),
     ]
 
     // MARK: - The ends

@@ -7,8 +7,8 @@ enum PubSub {
     private static let flags: Command.Flags = [.pubSub, .noScript, .anytime, .noMulti, .whileSubscribed]
 
     static let commands: [Command] = [
-        Command("publish", arity: 3, [.pubSub, .anytime, .fast, .feedsConsumers], handler: .publish),
-        Command("spublish", arity: 3, [.pubSub, .anytime, .fast, .feedsConsumers], handler: .publish),
+        Command("publish", arity: 3, [.pubSub, .anytime, .fast], handler: .publish),
+        Command("spublish", arity: 3, [.pubSub, .anytime, .fast], handler: .publish),
         .client("subscribe", arity: -2, Self.flags) { try $1.subscribe($0, .channel) },
         .client("psubscribe", arity: -2, Self.flags) { try $1.subscribe($0, .pattern) },
         .client("ssubscribe", arity: -2, Self.flags) { try $1.subscribe($0, .shard) },

@@ -9,13 +9,13 @@ enum Scripting {
 
     static let commands: [Command] = [
         Command(
-            "eval", arity: -3, [Self.runs, .feedsConsumers], keys: .counted(at: 2), handler: .script(.body)),
+            "eval", arity: -3, Self.runs, keys: .counted(at: 2), handler: .script(.body)),
         Command(
-            "evalsha", arity: -3, [Self.runs, .feedsConsumers], keys: .counted(at: 2), handler: .script(.hash)),
+            "evalsha", arity: -3, Self.runs, keys: .counted(at: 2), handler: .script(.hash)),
         Command("eval_ro", arity: -3, [Self.runs, .readOnly], keys: .counted(at: 2), handler: .script(.body)),
         Command(
             "evalsha_ro", arity: -3, [Self.runs, .readOnly], keys: .counted(at: 2), handler: .script(.hash)),
-        Command("fcall", arity: -3, [Self.runs, .feedsConsumers], keys: .counted(at: 2), handler: .script(.function)),
+        Command("fcall", arity: -3, Self.runs, keys: .counted(at: 2), handler: .script(.function)),
         Command("fcall_ro", arity: -3, [Self.runs, .readOnly], keys: .counted(at: 2), handler: .script(.function)),
         Functions.command,
         Command(

@@ -45,7 +45,7 @@ enum SortedSetAlgebra {
         }
     }
 
-    private static let stores: Command.Flags = [.write, .denyOOM, .feedsConsumers]
+    private static let stores: Command.Flags = [.write, .denyOOM]
 
     static let commands: [Command] =
         SetOperation.allCases.flatMap { operation in

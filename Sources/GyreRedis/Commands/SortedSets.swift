@@ -8,7 +8,7 @@ enum SortedSets {
     private static let waits: Command.Flags = [.write, .noScript, .blocking, .fast]
 
     static let commands: [Command] = [
-        Command("zadd", arity: -4, [.write, .denyOOM, .fast, .feedsConsumers], run: Self.add),
+        Command("zadd", arity: -4, [.write, .denyOOM, .fast], run: Self.add),
         Command("zincrby", arity: 4, [.write, .denyOOM, .fast]) {
             try Self.increment($0[3], by: $0.double(2), in: &$1)
         },

@@ -6,7 +6,7 @@ import NIOCore
 /// Streams as logs: adding, removing, and reading by range.
 enum Streams {
     static let commands: [Command] = [
-        Command("xadd", arity: -5, [.write, .denyOOM, .fast, .feedsConsumers], run: Self.add),
+        Command("xadd", arity: -5, [.write, .denyOOM, .fast], run: Self.add),
         Command("xlen", arity: 2, [.readOnly, .fast]) { _, transaction in .count(try transaction.key.stream().count) },
         Command("xrange", arity: -4, .readOnly, run: Self.range(isReversed: false)),
         Command("xrevrange", arity: -4, .readOnly, run: Self.range(isReversed: true)),

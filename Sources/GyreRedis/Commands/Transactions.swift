@@ -6,8 +6,7 @@ package import NIOCore
 
 /// `MULTI`, `EXEC`, `WATCH` and related commands.
 ///
-/// An `EXEC` runs as one transaction. If that is not possible, it is refused if it has watched keys, and otherwise runs
-/// in parts.
+/// An `EXEC` runs as one transaction, or is refused.
 enum Transactions {
     private static let flags: Command.Flags = [.noScript, .anytime, .fast]
 
@@ -57,10 +56,11 @@ enum Transactions {
             }
             try client.service.clusterMode.redirection(for: client)?.checkKeys(of: queue.commands)
             if let refusal = queue.commands.refusal { return refusal }
-            if let batch = try client.isolate(queue.commands, watch) {
-                client.enter(batch, isExec: true, bytes: queue.keptBytes + (watch?.keptBytes ?? 0))
+            if let call = queue.unisolated {
+                client.runAlone(call)
             } else {
-                client.runEach(queue.commands, bytes: queue.keptBytes)
+                let batch = client.isolate(queue.commands, watch)
+                client.enter(batch, isExec: true, bytes: queue.keptBytes + (watch?.keptBytes ?? 0))
             }
             return nil
         },
@@ -69,7 +69,7 @@ enum Transactions {
 
 /// The commands that a client has sent between `MULTI` and `EXEC`.
 package struct QueuedCommands {
-    fileprivate static let countMax = 65_536
+    fileprivate static let countMax = 131_072
     fileprivate static let bytesMax = 64 << 20
     /// How long queued commands and watched keys are kept once they use more than `Reservation.freeBytes`.
     static let openMost = TimeSpan.seconds(60)
@@ -85,10 +85,15 @@ package struct QueuedCommands {
 
     package var count: Int { self.commands.count }
 
+    /// The only command, if it cannot be part of a transaction.
+    fileprivate var unisolated: Call? { self.count == 1 && !self.commands[0].canBeIsolated ? self.commands[0] : nil }
+
     fileprivate mutating func append(_ call: Call) throws(ReplyError) {
         let (command, arguments) = (call.command, call.arguments)
         guard self.count < Self.countMax, self.bytes + arguments.bytes <= Self.bytesMax else {
-            throw ReplyError("TOOLARGE a transaction is limited to \(Self.countMax) commands and 64 MiB")
+            throw ReplyError(
+                "TOOLARGE a transaction is limited to \(Self.countMax) commands and 64 MiB; "
+                    + "split it, or send the commands without MULTI")
         }
         let database = self.bucket ?? call.database
         if let next = command.selects(arguments) { self.bucket = Database.buckets[next] }
@@ -100,6 +105,10 @@ package struct QueuedCommands {
         self.bytes += arguments.bytes
         self.keptBytes += arguments.keptBytes
     }
+}
+
+extension Call {
+    fileprivate var canBeIsolated: Bool { !self.command.flags(for: self.arguments).contains(.notIsolated) }
 }
 
 extension Command {
@@ -123,12 +132,14 @@ extension Client {
             let name = command.name == "client" ? "client \(arguments.shown(1, 16))" : command.name
             throw ReplyError("ERR \(name.uppercased()) inside MULTI is not allowed")
         }
-        guard self.state.watch == nil || !command.flags(for: arguments).contains(.notIsolated) else {
-            throw ReplyError(
-                "ERR \(command.name.uppercased()) cannot run in isolation, "
-                    + "so it is not allowed in a transaction that uses WATCH")
-        }
         let call = self.call(command, arguments)
+        let isAlone = self.state.watch == nil && self.state.queue?.count == 0
+        if let other = isAlone || call.canBeIsolated ? self.state.queue?.unisolated : call {
+            let subcommand = other.command.flags.contains(.container) ? " " + other.arguments.shown(1, 16) : ""
+            throw ReplyError(
+                "ERR \((other.command.name + subcommand).uppercased()) cannot run atomically with other commands or "
+                    + "after WATCH; send it outside MULTI")
+        }
         try self.state.queue?.append(call)
         self.reply(.simple("QUEUED"))
     }
@@ -143,14 +154,11 @@ extension Client {
 
     // MARK: - Running as one transaction
 
-    /// Returns the commands as one transaction, or nil if they must run individually. With a watch, it never returns
-    /// nil.
-    fileprivate func isolate(_ commands: [Call], _ watch: Watch?) throws -> Batch? {
-        guard !commands.contains(where: { $0.command.flags(for: $0.arguments).contains(.notIsolated) }) else {
-            precondition(watch == nil, "a command that cannot be isolated was queued after WATCH")
-            if commands.count > 1 { self.service.host.count(.notAtomic) }
-            return nil
-        }
+    /// Returns the commands as one transaction.
+    fileprivate func isolate(_ commands: [Call], _ watch: Watch?) -> Batch {
+        // Without keys, a listing has no changes to reflect, so it runs like one outside `MULTI`, which is faster.
+        let hasKeys = commands.contains { !$0.command.keys.isNone }
+        let blocks = self.listedBlocks
         var state = self.state
         let parts = commands.map { call -> Batch.Part in
             let (command, arguments) = (call.command, call.arguments)
@@ -160,42 +168,41 @@ extension Client {
                 case .data: return .command(command, arguments, try command.names(arguments, in: state.bucket))
                 case .script(let kind):
                     return .script(
-                        try Script(arguments, kind, isReadOnly: command.flags.contains(.readOnly), state))
+                        try Script(
+                            arguments, kind, isReadOnly: command.flags.contains(.readOnly), state, listing: blocks))
                 case .publish: return .publish(arguments[2], channel: try Channel.target(of: arguments))
+                case .server where hasKeys:
+                    return .listing(try TransactionListing(command, arguments, in: state.bucket, blocks: blocks))
                 case .client, .server: return .later(command, arguments)
                 }
             } catch { return .refused(Reply(thrown: error)) }
         }
-        let batch = Batch(parts, commands, of: self.user, watch: watch, self.service)
-        guard watch == nil else {
-            guard batch.names.count > TransactionLimits.keysMax else { return batch }
-            throw ReplyError(
-                "EXECABORT a transaction that uses WATCH can access at most \(TransactionLimits.keysMax) keys")
-        }
-        // Use one batch for scripts, because they take locks in any case, and then write each key only once.
-        if batch.names.count == 1 || batch.hasScript && batch.names.count <= Executor.leasesMax { return batch }
-        guard !batch.names.isEmpty else { return nil }
-        // A command with too many keys is split when it runs individually.
-        for case .command(_, _, let names) in parts where names.count > TransactionLimits.keysMax { return nil }
-        if self.service.host.commitsAtomically(batch.names) { return batch }
-        self.service.host.count(.notAtomic)
-        return nil
+        return Batch(parts, commands, of: self.user, watch: watch, self.service)
+    }
+
+    /// Runs an `EXEC` whose only command cannot be part of a transaction.
+    fileprivate func runAlone(_ call: Call) {
+        let delaysMessages = self.delayMessages()
+        self.reply(.header(1))
+        self.dispatchQueued(call)
+        if delaysMessages { self.releaseMessagesBehindReplies() }
     }
 
     /// Adds a batch to the pipeline. If `isExec` is set, the replies are sent as one array.
     func enter(_ batch: Batch, isExec: Bool, bytes: Int) {
         batch.rememberScripts()
         let operation: OperationKind = batch.hasScript ? .other : .put
-        guard let pending = self.admit(batch.access, operation, bytes: bytes, values: max(1, batch.names.count)) else {
+        let (values, bucket) = (max(1, batch.names.count), batch.names.first?.bucket)
+        guard let pending = self.admit(batch.access, operation, bytes: bytes, values: values, in: bucket) else {
             return
         }
-        let (hasLater, delaysMessages) = (batch.hasLater, self.filling == nil && self.delayMessages())
+        let (hasLater, delaysMessages) = (batch.hasLater, self.delayMessages())
         // Commands that run after the commit may change the client's state, and their replies must follow directly.
         if hasLater { self.isPaused = true } else if delaysMessages { pending.releasesMessages = true }
         self.schedule(
             pending,
             .job { done in
-                SplitExec.run(batch, self.service) { result in
+                batch.run { result in
                     batch.noteWrites(in: &self.written)
                     func end() {
                         guard hasLater else { return }
@@ -236,10 +243,11 @@ extension Client {
 
     private func dispatchQueued(_ call: Call) {
         if let refusal = call.refusal {
-            self.filling?.hasFailed = true
             self.statistics.countRejection(call.command.row, refusal)
             return self.reply(refusal)
         }
+        self.isInExec = true
+        defer { self.isInExec = false }
         do { try self.dispatch(call.command, call.arguments) } catch { self.reply(Reply(thrown: error)) }
     }
 
@@ -250,7 +258,7 @@ extension Client {
 
     /// Calls `then` once other clients have been served and `isBehind` is false. `bytes` of memory stay reserved until
     /// then.
-    private func pause(keeping bytes: Int = 0, then: @escaping () -> Void) {
+    private func pause(keeping bytes: Int, then: @escaping () -> Void) {
         let service = self.service
         func look() {
             service.memory.count(-bytes)
@@ -278,45 +286,5 @@ extension Client {
             return self.pause(keeping: bytes) { self.walk(rest, keeping: bytes, then: then, step: step) }
         }
         then()
-    }
-
-    // MARK: - Running commands individually
-
-    /// Starts the commands of an `EXEC` that is not isolated. Their replies are sent as one array.
-    fileprivate func runEach(_ commands: [Call], bytes: Int) {
-        let (stages, delaysMessages) = (ExecStages(), self.delayMessages())
-        self.reply(.header(commands.count))
-        // A later command must not overtake one that waits for its stage.
-        (self.filling, self.isPaused) = (stages, true)
-        self.walk(commands.indices, keeping: bytes) {
-            self.filling = nil
-            if delaysMessages { self.releaseMessagesBehindReplies() }
-            self.advance(stages)
-        } step: { place in
-            stages.feedsConsumers = commands[place].command.flags.contains(.feedsConsumers)
-            self.dispatchQueued(commands[place])
-        }
-    }
-
-    /// Records that a command of a non-isolated `EXEC` has finished.
-    func noteEnd(of command: PendingCommand, _ reply: Reply, in stages: ExecStages) {
-        if command.access.isWrite, reply.isFailure { stages.hasFailed = true }
-        stages.noteEnd()
-        if !stages.isBusy, stages.isNextDue { self.advance(stages) }
-    }
-
-    private func advance(_ stages: ExecStages) {
-        stages.isBusy = true
-        while stages.isNextDue {
-            guard !self.isBehind else { return self.pause { self.advance(stages) } }
-            let hasFailed = stages.hasFailed
-            for command in stages.next() {
-                if hasFailed { self.complete(command, .earlierWriteFailed) } else { self.resume(command) }
-            }
-        }
-        stages.isBusy = false
-        guard stages.hasBegunAll else { return }
-        self.isPaused = false
-        self.connection?.wake()
     }
 }

@@ -44,8 +44,12 @@ package struct Script: Sendable {
     /// The bucket of the client's database.
     let bucket: ByteBuffer
     let isReadOnly: Bool
+    /// See `Listing.blocks`.
+    let listedBlocks: Set<Int>?
 
-    init(_ arguments: Arguments, _ kind: Kind, isReadOnly: Bool, _ state: ClientState) throws(ReplyError) {
+    init(_ arguments: Arguments, _ kind: Kind, isReadOnly: Bool, _ state: ClientState, listing blocks: Set<Int>?)
+        throws(ReplyError)
+    {
         guard let count = try? arguments.integer(2) else {
             throw kind == .function ? ReplyError("ERR Bad number of keys provided") : .notInteger
         }
@@ -63,6 +67,7 @@ package struct Script: Sendable {
         }
         self.keys = (3..<3 + Int(count)).map { arguments[$0] }
         self.arguments = arguments.from(3 + Int(count))
+        self.listedBlocks = blocks
         (self.version, self.bucket, self.isReadOnly) = (state.version, state.bucket, isReadOnly)
     }
 

@@ -35,9 +35,9 @@ package final class ScriptSession: @unchecked Sendable {
     package let user: UserName?
     /// The transaction, with the changes that the script's commands have made so far.
     package var transaction = Transaction(at: WallTime(milliseconds: 0))
-    let rights: (any Rights)?
+    private let rights: (any Rights)?
     /// The bucket of the database that the script has selected.
-    private(set) var bucket: ByteBuffer
+    private var bucket: ByteBuffer
     /// The undeclared keys that the script has assumed to be absent. `absentKeysMax` limits their number.
     private(set) var absentKeys: [KeyState] = []
     private let absentKeysMax: Int
@@ -176,7 +176,7 @@ package final class ScriptSession: @unchecked Sendable {
     }
 
     /// Reads keys into the transaction, unless it already has them.
-    func read(_ names: [ObjectName], in world: some ScriptWorld) throws {
+    private func read(_ names: [ObjectName], in world: some ScriptWorld) throws {
         guard !names.allSatisfy({ self.transaction.contains($0) }) else { return }
         let missing = self.missing(names)
         if self.assumeAbsent(missing, in: world) { return }
@@ -222,10 +222,21 @@ package final class ScriptSession: @unchecked Sendable {
             try self.permit(command, arguments)
             self.bucket = Database.buckets[try arguments.database(1)]
             return .ok
-        case (_, "keys"), (_, "scan"), (_, "dbsize"):
+        case _ where command.isListing:
             try self.permit(command, arguments)
             return try self.list(command, arguments, in: world)
         default: return .error(Self.notAllowed)
+        }
+    }
+
+    private func list(_ command: Command, _ arguments: Arguments, in world: some ScriptWorld) throws -> Reply {
+        var listing = try TransactionListing(command, arguments, in: self.bucket, blocks: self.script.listedBlocks)
+        while true {
+            switch listing.step(in: &self.transaction) {
+            case .list(let request): try listing.add(world.list(request), in: self.transaction, for: self.rights)
+            case .read(let names): try self.read(names, in: world)
+            case .reply(let reply): return reply
+            }
         }
     }
 

@@ -14,6 +14,7 @@ extension NodeShell: RedisHost {
     var instant: Instant { self.now.instant }
     var nodeID: NodeID { self.identity.node }
     var lastFlush: Instant? { self.node.lastFlush }
+    var lastLargeTransaction: Instant? { self.node.lastLargeTransaction }
     var peerCount: Int { self.links.count }
     var shedsClients: Bool { self.node.health.shedsClients }
     var isIsolated: Bool { self.node.health.fault == .isolated }
@@ -45,7 +46,7 @@ extension NodeShell: RedisHost {
         self.calls.ask(request) { then(.of($0)) }
     }
 
-    func count(_ shortfall: TransactionShortfall) { self.deliver(.shortfall(shortfall)) }
+    func countNotAtomic() { self.deliver(.notAtomic) }
 
     func mayHaveKeys(in bucket: ByteBuffer) -> Bool { self.withNode { $0.mayHaveKeys(in: bucket) } }
     func failure(toList bucket: ByteBuffer) -> Failure? { self.withNode { $0.failure(toList: bucket) } }

@@ -55,6 +55,17 @@ struct PipelineGroupTests {
         try converse("MGET total right one | HGET hash99 f -> *3 $3 101 $3 100 $3 100 $1 v", in: cluster)
     }
 
+    @Test func strictSetsShareACommitAndStrictReadsNeedNone() throws {
+        let cluster = try PipelineMode.strict.cluster()
+        #expect(try self.commits(of: (0..<100).map { "SET k\($0) v" }, in: cluster) == 1)
+        #expect(try self.commits(of: (0..<100).flatMap { ["SET k\($0) w", "EXISTS j\($0)"] }, in: cluster) == 2)
+        _ = cluster.takeRequests()
+        let replies = try cluster.ask(cluster.connect(), (0..<100).map { "GET k\($0)" })
+        #expect(replies == Array(repeating: "$1 w", count: 100).joined(separator: " "))
+        let gets = cluster.takeRequests().compactMap { if case .get(let get) = $0.request { get } else { nil } }
+        #expect(gets.count < 200 && gets.allSatisfy { $0.lock == nil })
+    }
+
     @Test func aTransactionHasAtMost1024Keys() throws {
         let cluster = try RedisCluster(nodes: 3)
         #expect(try self.commits(of: (0..<1_025).map { "INCR k\($0)" }, in: cluster) == 2)

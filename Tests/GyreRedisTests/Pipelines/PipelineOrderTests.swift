@@ -119,7 +119,7 @@ struct PipelineOrderTests {
         let uneven = try UnevenCluster(mode)
         let kinds = WriteKind.creating + WriteKind.removing
         for earlier in kinds {
-            for later in kinds where !(earlier.isPlainSet && later.isPlainSet) {
+            for later in kinds where mode == .strict || !(earlier.isPlainSet && later.isPlainSet) {
                 let first = try earlier.prepare(in: uneven, isSlow: true)
                 let second = try later.prepare(in: uneven, isSlow: false)
                 uneven.send(first.commands + second.commands)
@@ -174,8 +174,39 @@ struct PipelineOrderTests {
         }
     }
 
-    @Test(arguments: PipelineMode.allCases)
-    func consecutivePlainSetsOverlapAndTheNextWriteWaitsForAll(mode: PipelineMode) throws {
+    /// The writes of the other client fall between the two reads if the second read overtakes the first.
+    @Test(arguments: ["GET <a> | GET <b>", "PING | GET x | GET <a> | GET <b>", "STRLEN <a> | EXISTS y | GET <b>"])
+    func aReadDoesNotOvertakeAnother(template: String) throws {
+        let uneven = try UnevenCluster(.strict)
+        let slow = try uneven.slowKey()
+        let fast = try uneven.fastKey()
+        uneven.send(pipelineCommands(template, slow, fast))
+        try uneven.cluster.pass(.milliseconds(20))
+        try uneven.cluster.ask(uneven.observer, ["SET \(fast) v", "SET \(slow) v"])
+        #expect(try uneven.cluster.ask(uneven.producer, []).hasSuffix("$1 v"))
+    }
+
+    @Test func aReadDoesNotOvertakeAWriteOfAnotherKey() throws {
+        let uneven = try UnevenCluster(.strict)
+        let fast = try uneven.fastKey()
+        uneven.send(["SET \(try uneven.slowKey()) v", "GET \(fast)"])
+        try uneven.cluster.pass(.milliseconds(20))
+        #expect(try uneven.observe("SET \(fast) v") == "+OK")
+        #expect(try uneven.cluster.ask(uneven.producer, []) == "+OK $1 v")
+    }
+
+    @Test func aWriteDoesNotOvertakeAReadOfAnotherKey() throws {
+        let uneven = try UnevenCluster(.strict)
+        let slow = try uneven.slowKey()
+        let fast = try uneven.fastKey()
+        uneven.send(["GET \(slow)", "SET \(fast) v"])
+        try uneven.poll("EXISTS \(fast)", until: ":1")
+        #expect(try uneven.observe("SET \(slow) v") == "+OK")
+        #expect(try uneven.cluster.ask(uneven.producer, []) == "$-1 +OK")
+    }
+
+    @Test(arguments: [PipelineMode.available, .notAtomic])
+    func consecutivePlainSetsOverlapInAvailableModeAndTheNextWriteWaitsForAll(mode: PipelineMode) throws {
         let uneven = try UnevenCluster(mode)
         let slow = try uneven.slowKey()
         let fast = try uneven.fastKey()

@@ -156,7 +156,7 @@ def test_clients_survive_a_killed_node_and_a_rolling_restart(cluster, nodes):
             wait_for_progress(clients)
     for client in clients:
         client.stop()
-    assert nodes[0].client(tls=None).pipeline([["SET", "k", 1], ["WAIT", 2, 0], ["WAITAOF", 1, 1, 0]]) == ["OK", 1, [1, 1]]
+    assert nodes[0].client(tls=None).pipeline([["SET", "k", 1], ["WAIT", 2, 0], ["WAITAOF", 1, 1, 0]]) == ["OK", 2, [1, 1]]
 
 
 @pytest.mark.timed

@@ -53,7 +53,7 @@ SHAPES = {
     "eval eval_ro": "return{KEYS,ARGV} COUNT [KEY]", "evalsha evalsha_ro": "LONG COUNT [KEY]", "script": "EXISTS [#]",
     "function": "LOAD [REPLACE] LIBRARY | LIST WITHCODE | DUMP | RESTORE LONG", "fcall fcall_ro": "f1 COUNT [KEY]",
     "publish": "CHANNEL LONG", "pubsub": "NUMSUB [#] | CHANNELS PATTERN", "ping": "LONG", "select": "0", "hello": "2 [SETNAME #]",
-    "spublish": "CHANNEL LONG", "sentinel": "GET-MASTER-ADDR-BY-NAME LONG", "wait": "1 0", "waitaof": "1 1 0",
+    "spublish": "CHANNEL LONG", "sentinel": "GET-MASTER-ADDR-BY-NAME LONG", "wait": "1 1", "waitaof": "1 1 1",
     "auth": "LONG LONG", "client": "LIST ID [1]", "command": "INFO [get]", "acl": "GETUSER LONG", "slowlog": "GET -1",
     "config": "GET PATTERN", "latency": "HISTORY LONG", "module": "LIST", "flushdb flushall": "SYNC", "gyre.get": "redis K", "gyre.put": "bucket new LONG",
     "gyre.del": "bucket new CAUSAL | bucket new LONG",
@@ -301,7 +301,10 @@ def test_many_messages_against_many_patterns(node):
 
 
 def test_too_many_watched_keys_are_refused(node):
-    assert b"at most 16384 keys" in talk(node, b"".join(b"WATCH %d\r\n" % number for number in range(30_000)))[1]
+    assert (
+        b"at most 131072 keys"
+        in talk(node, encoded(["WATCH", *range(65_536)]) + encoded(["WATCH", *range(65_536, 131_072)]) + b"WATCH k\r\n")[1]
+    )
 
 
 def test_many_bit_changes_in_a_large_string(node):

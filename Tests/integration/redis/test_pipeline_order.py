@@ -1,8 +1,11 @@
 """The order and the cost of pipelined writes, on five nodes, so that the keys of a pipeline have different owners."""
 
+import itertools
 import socket
+from functools import partial
 
 import pytest
+from concurrent_clients import repeating
 from harness import until
 
 AVAILABLE_DATABASE = 0
@@ -38,6 +41,26 @@ def test_worker_finds_the_data_of_a_pipelined_job(nodes, database):
             missing.append(job)
         assert [producer.reply() for _ in range(5)] == [0, 0, -2, 1, 1]
     assert not missing, f"{len(missing)} of {JOB_COUNT} jobs were popped before their data was written"
+
+
+def test_pipelined_sets_and_gets_keep_their_order(nodes):
+    """The writer sets the keys in order, and the reader reads them in reverse, so its values can only rise."""
+    keys = [f"ordered:{number}" for number in range(8)]
+    rounds = itertools.count(1)
+
+    def run(commands, client):
+        return client.pipeline([["SELECT", STRICT_DATABASE], *commands])[1:]
+
+    def write(client):
+        value = next(rounds)
+        return run([["SET", key, value] for key in keys], client)
+
+    read = partial(run, [["GET", key] for key in reversed(keys)])
+    with repeating([(nodes[0], write)]) as writes, repeating([(node, read) for node in nodes[1:3]]) as reads:
+        until(lambda: len(writes) >= 150 and len(reads) >= 150, "enough pipelines have overlapped")
+    assert all(replies == ["OK"] * len(keys) for replies in writes)
+    numbers = [[int(value or 0) for value in values] for values in reads]
+    assert not [values for values in numbers if values != sorted(values)]
 
 
 def test_waiting_writes_run_after_the_client_has_disconnected(nodes):

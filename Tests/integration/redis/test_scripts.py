@@ -361,7 +361,8 @@ def test_functions_are_sandboxed_and_durable(nodes):
         redis.register_function('patch', function() string.len = nil end)
         redis.register_function('spin', function(keys) redis.call('set', keys[1], 1) {LOOP} end)"""
     client, other = nodes[0].client(), nodes[0].client()
-    assert client.multi(["FUNCTION", "LOAD", code], ["FCALL", "count", 0], ["FCALL", "count", 0]) == ["lib", 1, 1]
+    assert client("FUNCTION", "LOAD", code) == "lib"
+    assert client.multi(["FCALL", "count", 0], ["FCALL", "count", 0]) == [1, 1]
     assert "readonly table" in client("FCALL", "patch", 0)
     assert "LOAD timeout" in client("FUNCTION", "LOAD", "REPLACE", f"#!lua name=lib\n{LOOP}")
     busy_process(nodes[0], client, "FCALL", "spin", 1, "spun")

@@ -5,10 +5,12 @@ import random
 import time
 from functools import partial
 
+import pytest
+import redis
 from concurrent_clients import repeating, tally
 from harness import Error, is_error, together, until
 
-KEYS_MAX = 16_384
+KEYS_MAX = 131_072
 MOVE = "redis.call('decrby', KEYS[1], 7) return redis.call('incrby', KEYS[2], 7)"
 
 
@@ -145,34 +147,62 @@ def test_scripts_are_atomic_when_their_node_is_killed(nodes):
     assert read_locked(nodes[0], list(values)) == values, "the node has brought back what the others had dropped"
 
 
-def test_transaction_can_have_16384_keys(nodes):
+@pytest.mark.long
+def test_transaction_can_have_the_maximum_number_of_keys(nodes):
     client, reader = nodes[0].client(), nodes[1].client()
     keys = [f"most:{number}" for number in range(KEYS_MAX)]
-    assert (reply := client("WATCH", *keys)) == "OK", reply
+    assert client.pipeline([["WATCH", *keys[::2]], ["WATCH", *keys[1::2]]]) == ["OK", "OK"]
     assert (replies := tally(client.multi(*(["SET", key, "exec"] for key in keys)))) == {"OK": KEYS_MAX}, replies
     # Each unnamed key takes round trips of its own, so only a few are.
     script = "for _, keys in ipairs{KEYS, ARGV} do for _, k in ipairs(keys) do redis.call('append', k, ' script') end end"
-    assert (reply := client("EVAL", script, KEYS_MAX - 10, *keys)) is None, reply
-    assert (values := tally(reader("MGET", *keys))) == {"exec script": KEYS_MAX}, values
+    assert (reply := client("EVAL", script, 20_000, *keys[:20_010])) is None, reply
+    assert (values := tally(reader("MGET", *keys))) == {"exec script": 20_010, "exec": KEYS_MAX - 20_010}, values
+    assert client("MSET", *(word for key in keys for word in (key, "mset"))) == "OK"
+    assert reader("DEL", *keys) == KEYS_MAX
 
 
 def test_transaction_with_too_many_keys_is_refused_without_effect(nodes):
     client = nodes[0].client()
     keys = [f"more:{number}" for number in range(KEYS_MAX + 1)]
-    script = "for _, keys in ipairs{KEYS, ARGV} do for _, k in ipairs(keys) do redis.call('set', k, 1) end end"
-    assert client("WATCH", keys[0]) == "OK"
-    replies = [client.multi(*(["SET", key, 1] for key in keys[1:]))]
-    replies += [client("EVAL", script, named, *keys) for named in (KEYS_MAX + 1, KEYS_MAX)]
+    assert client("SET", "more", 1) == "OK"
+    replies = [
+        client.multi(*[["INCR", keys[0]]] * (KEYS_MAX + 1)),
+        client.multi(["DEL", "more", *keys[::2]], ["DEL", *keys[1::2]]),
+        client("MSET", *(word for key in keys for word in (key, 1))),
+        client("DEL", "more", *keys),
+        client("MGET", *keys),
+    ]
     for reply in replies:
-        assert is_error(reply, ("TOOLARGE", "EXECABORT", "ERR")), tally(reply)
+        assert is_error(reply, ("TOOLARGE", "EXECABORT")), tally(reply)
+    assert client("GET", "more") == "1"
     assert nodes[1].client()("KEYS", "more:*") == []
     assert nodes[1].client()("MSETNX", keys[0], 1, keys[-1], 1) == 1, "no lock is left"
 
 
-def test_larger_exec_without_watch_runs_in_parts(nodes):
-    name, keys = "gyre_transactions_split_total", [f"part:{number}" for number in range(20_000)]
-    assert nodes[0].metric(name) == 0, "what fits into one transaction, or is refused, is not split"
-    replies = tally(nodes[0].client().multi(*(["HSET", key, "field", 1] for key in keys)))
-    assert replies == {1: len(keys)}, replies
-    assert set(nodes[1].client()("KEYS", "part:*")) == set(keys)
-    until(lambda: nodes[0].metric(name) > 0, f"{name} counts it", 10)
+@pytest.mark.parametrize(
+    ("node_count", "key_count"),
+    [(3, 20_000), *(pytest.param(count, 100_000, marks=pytest.mark.long) for count in (1, 3, 5))],
+)
+def test_default_pipeline_of_redis_py_is_atomic_and_fails_no_other_command(cluster, node_count, key_count):
+    nodes = cluster(node_count)
+    keys = [f"key:{number}" for number in range(key_count)]
+    sample = keys[:: key_count // 20]
+    pipeline = redis.Redis(nodes[0].host, nodes[0].ports["resp"], socket_timeout=120).pipeline()
+    for key in keys:
+        pipeline.set(key, 1)
+
+    def pause(reply):
+        time.sleep(0.02)
+        return reply
+
+    writes = [["INCR", keys[1]], ["SET", keys[2], 1], ["MSET", keys[3], 1, "other", 1], ["INCR", "free"]]
+    with (
+        repeating([(nodes[-1], lambda client: pause(client("MGET", *sample)))]) as snapshots,
+        repeating([(nodes[-1], lambda client: pause(client.pipeline([["GET", key] for key in sample])))]) as sequences,
+        repeating([(nodes[-1], lambda client, write=write: pause(client(*write))) for write in writes]) as written,
+    ):
+        assert tally(pipeline.execute()) == {True: key_count}
+    assert not [reply for reply in written if is_error(reply)]
+    assert not [values for values in snapshots if values not in ([None] * 20, ["1"] * 20)]
+    assert not [values for values in sequences if values != [None] * values.count(None) + ["1"] * values.count("1")]
+    assert nodes[-1].client()("DBSIZE") == key_count + 2

@@ -106,7 +106,7 @@ package final class SimConnection {
                 self.client.run(command, arguments)
             }
             self.client.endInput()
-            // An `EXEC` that runs key by key has several replies, of which the client takes only the header.
+            // An `EXEC` with a command that runs after its commit has several replies, of which the client takes only the header.
             guard let awaited = self.awaited, self.replies.count >= awaited.count else { return }
             self.awaited = nil
             try awaited.then(Array(self.replies.prefix(awaited.count)))

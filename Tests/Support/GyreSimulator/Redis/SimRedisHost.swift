@@ -74,6 +74,7 @@ final class SimRedisHost: RedisHost {
 
     var instant: Instant { self.clocks.instant }
     var lastFlush: Instant? { self.machine.incarnation?.node.lastFlush }
+    var lastLargeTransaction: Instant? { self.machine.incarnation?.node.lastLargeTransaction }
     var clusterTime: WallTime { self.machine.incarnation?.node.clusterTime(at: self.clocks) ?? self.clocks.wall }
     var removalTime: WallTime {
         self.machine.incarnation?.node.removalTime(at: self.clocks) ?? WallTime(milliseconds: 0)
@@ -182,7 +183,7 @@ final class SimRedisHost: RedisHost {
 
     func freeAside(_ value: some Sendable) {}
 
-    func count(_ shortfall: TransactionShortfall) { self.feed(.shortfall(shortfall)) }
+    func countNotAtomic() { self.feed(.notAtomic) }
     func release(_ lock: RequestID) { self.feed(.release(lock)) }
     func renew(_ lock: RequestID) { self.feed(.renew(lock)) }
 

@@ -1,0 +1,31 @@
+package import GyreBase
+package import GyreMessages
+
+/// Waiting for a large transaction, which keeps its keys locked for longer than a request's timeout.
+extension Store {
+    /// Whether a large transaction holds locks on this node, or did a moment ago.
+    var hasLargeTransaction: Bool { self.lastLargeTransaction.map { self.instant.since($0) < .seconds(1) } ?? false }
+
+    /// Whether to repeat a request that has failed without effect, because it may have timed out behind a large
+    /// transaction. Each attempt waits for about three seconds, so a request fails after about a minute.
+    func mayWaitAgain(since began: Instant, repeats: Int) -> Bool {
+        repeats < 20 && self.instant.since(began) >= Execution.slowFailure && self.hasLargeTransaction
+    }
+
+    /// Sends a read, or a write for which the caller holds no lock, and repeats it while `mayWaitAgain`.
+    package func askPatiently(
+        _ request: ClientRequest, timeout: TimeSpan, repeats: Int = 0, then: @escaping (ClientResponse) -> Void
+    ) {
+        let began = self.instant
+        self.ask(request, timeout: timeout) { [unowned self] response in
+            switch response {
+            case .failed(.unavailable), .failed(.lockTimeout): break
+            default: return then(response)
+            }
+            guard self.mayWaitAgain(since: began, repeats: repeats) else { return then(response) }
+            // In available mode, a later `SET` of the same key may be in flight, and must stay the last one.
+            if case .write(let write) = request, !self.usesBallots(in: write.name.bucket) { return then(response) }
+            self.askPatiently(request, timeout: timeout, repeats: repeats + 1, then: then)
+        }
+    }
+}
