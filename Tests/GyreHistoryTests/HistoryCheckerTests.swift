@@ -28,6 +28,22 @@ func unknown(_ began: Int64, _ ended: Int64, _ action: HistoryCommand.Action, is
         HistoryChecker().check(history).map(\.kind)
     }
 
+    @Test func commandsOfAPipelineKeepTheirOrder() {
+        func pipeline(_ name: String, _ operations: HistoryOperation...) -> [HistoryOperation] {
+            operations.enumerated().map { index, operation in
+                var operation = operation
+                operation.place = HistoryOperation.PipelinePlace(pipeline: name, index: index)
+                return operation
+            }
+        }
+        let writes = pipeline("w", completed(0, 9, .set("1"), .ok, key: "a"), completed(0, 9, .set("1"), .ok, key: "b"))
+        let stale = completed(1, 8, .get, .null, key: "a")
+        let fresh = completed(1, 8, .get, .string("1"), key: "b")
+        #expect(self.kinds(writes + [fresh, stale]) == [])
+        #expect(self.kinds(writes + pipeline("r", stale, fresh)) == [])
+        #expect(self.kinds(writes + pipeline("r", fresh, stale)) == [.violation])
+    }
+
     @Test func commandsReplyAsInRedis() {
         let conversation: [(action: HistoryCommand.Action, result: HistoryResult?)] = [
             (.get, .null), (.setIfPresent("a"), .null), (.delete, .integer(0)), (.require(nil), .ok),

@@ -24,6 +24,18 @@ package struct HistoryOperation: Equatable, Sendable {
         case anyNode
     }
 
+    /// The place of an operation among those that a client sent together.
+    package struct PipelinePlace: Hashable, Sendable {
+        /// Identifies the pipeline within the history.
+        package let pipeline: String
+        package let index: Int
+
+        package init(pipeline: String, index: Int) {
+            self.pipeline = pipeline
+            self.index = index
+        }
+    }
+
     /// Identifies the client and its node in a counterexample. It does not affect the verdict.
     package var client: String
     package var commands: [HistoryCommand]
@@ -37,6 +49,8 @@ package struct HistoryOperation: Equatable, Sendable {
     package var node: Int?
     /// Which writes that change nothing fence this operation. Used only if the outcome is `unknown(isFenced: true)`.
     package var noOpFence = NoOpFence.anyNode
+    /// The completed operations of a pipeline must take effect in the order of their indices.
+    package var place: PipelinePlace?
 
     package init(client: String, commands: [HistoryCommand], began: Instant, ended: Instant, outcome: Outcome) {
         precondition(began <= ended, "an operation cannot end before it begins")
@@ -100,7 +114,8 @@ extension HistoryOperation: CustomStringConvertible {
             case .unknown(let isFenced): isFenced ? "unknown (fenced)" : "unknown"
             }
         let time = "\(Self.milliseconds(self.began))–\(Self.milliseconds(self.ended)) ms"
-        return "[\(time)] \(self.client): \(self.commands.map(\.description).joined(separator: "; ")) -> \(outcome)"
+        let client = self.client + (self.place.map { ", command \($0.index + 1) of pipeline \($0.pipeline)" } ?? "")
+        return "[\(time)] \(client): \(self.commands.map(\.description).joined(separator: "; ")) -> \(outcome)"
     }
 
     private static func milliseconds(_ instant: Instant) -> String {

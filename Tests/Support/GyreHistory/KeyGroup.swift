@@ -1,6 +1,6 @@
 import GyreBase
 
-/// Keys that are linked by multi-key operations, and all operations on these keys.
+/// Keys that are linked by multi-key operations or pipelines, and all operations on these keys.
 ///
 /// Linearizability is a local property, so a history is correct if and only if each of its groups is correct.
 struct KeyGroup {
@@ -18,8 +18,10 @@ struct KeyGroup {
             while let parent = parents[key] { key = parent }
             return key
         }
-        for operation in operations where operation.commands.count > 1 {
-            let roots = Set(operation.commands.map { root($0.key) }).sorted()
+        let pipelines = Dictionary(grouping: operations.filter { $0.place != nil }, by: \.place?.pipeline)
+        for commands in operations.map(\.commands) + pipelines.values.map({ $0.flatMap(\.commands) })
+        where commands.count > 1 {
+            let roots = Set(commands.map { root($0.key) }).sorted()
             for other in roots.dropFirst() { parents[other] = roots[0] }
         }
         let groups = Dictionary(grouping: operations) { root($0.commands[0].key) }

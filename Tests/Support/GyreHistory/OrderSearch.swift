@@ -2,7 +2,7 @@ import BitCollections
 import GyreBase
 import HeapModule
 
-/// Searches for an order of a group's operations that respects real time and explains every result.
+/// Searches for an order of a group's operations that respects real time and pipelines, and explains every result.
 ///
 /// This is the search of Wing and Gong with Lowe's memoization. It extends a prefix of the order by one operation at a
 /// time. Operations with an unknown outcome never have to be ordered, so the search is best-first: it prefers prefixes
@@ -24,6 +24,8 @@ struct OrderSearch {
         /// The completed operations above `frontier` that are in the prefix, in ascending order.
         var ahead: [Int] = []
         var values: [HistoryValue?]
+
+        func contains(_ index: Int) -> Bool { index < self.frontier || self.ahead.contains(index) }
     }
 
     private struct Prefix {
@@ -92,7 +94,9 @@ struct OrderSearch {
         let prefix = self.prefixes[prefixIndex]
         var successors: [Prefix] = []
         for index in self.plan.completed[prefix.position.frontier].candidates {
-            guard !prefix.position.ahead.contains(index) else { continue }
+            guard !prefix.position.contains(index),
+                self.plan.completed[index].predecessor.map(prefix.position.contains) ?? true
+            else { continue }
             self.stepCount += 1
             guard let successor = self.appending(completed: index, to: prefix) else { continue }
             if self.plan.completed[index].writtenKeys.isEmpty, successor.spent == prefix.spent {

@@ -18,6 +18,8 @@ struct SearchPlan {
         var candidates: [Int] = []
         /// The numbers of the unknown operations that cannot take effect after this operation.
         var fences = BitSet()
+        /// The previous completed operation of the same pipeline.
+        var predecessor: Int?
     }
 
     /// Operations with an unknown outcome that have equal commands and the same `noOpFence`. The search needs to try
@@ -71,6 +73,17 @@ struct SearchPlan {
         let startOrder = starts.indices.sorted { starts[$0] < starts[$1] }
         self.findCandidates(startOrder: startOrder)
         self.findFences(of: fenced, startOrder: startOrder)
+        self.findPredecessors()
+    }
+
+    private mutating func findPredecessors() {
+        let places = self.completed.enumerated().compactMap { index, completed in
+            completed.operation.place.map { (index: index, place: $0) }
+        }
+        var latest: [String: Int] = [:]
+        for (index, place) in places.sorted(by: { $0.place.index < $1.place.index }) {
+            self.completed[index].predecessor = latest.updateValue(index, forKey: place.pipeline)
+        }
     }
 
     /// Sets the `candidates` of each completed operation: the operations that are in progress when it ends.

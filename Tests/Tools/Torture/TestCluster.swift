@@ -61,7 +61,7 @@ final class TestCluster {
     /// Starts a node and does not wait for it.
     func start(_ index: Int, seeds: [Int]? = nil) throws {
         var arguments = ["--name", self.name(index), "--data", self.data(index)]
-        arguments += ["--listen", self.addresses[index], "--durability", "always"] + self.options
+        arguments += ["--listen", self.addresses[index]] + self.options
         for seed in seeds ?? Array(self.addresses.indices) { arguments += ["--seed", self.addresses[seed]] }
         if !self.redisPorts.isEmpty { arguments += ["--resp", "127.0.0.1:\(self.redisPorts[index])"] }
         if !self.httpPorts.isEmpty { arguments += ["--http", "127.0.0.1:\(self.httpPorts[index])"] }

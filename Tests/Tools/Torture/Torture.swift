@@ -19,13 +19,14 @@ enum Torture {
                gyre-torture refill [--keys 1000000]
                gyre-torture ring [--keys 1000000] [--value 1000] [--rate 1000] [--timed 1] [--joins 3]
                gyre-torture cancel [--kills 10] [--rate 500] [--seed S]
-               gyre-torture redis [--nodes 3] [--seconds 35] [--kills 3] [--cuts 0] [--rolls 1]
+               gyre-torture redis [--nodes 5] [--seconds 35] [--kills 3] [--cuts 0] [--rolls 1]
                                   [--joins 1] [--strict 1] [--seed S]
                gyre-torture sites [--rounds 2]
         Each starts nodes of its own on loopback, and ends them. --keep leaves data and logs where they are.
         ring: --timed 0 only tells what depends on the machine's speed. handoff: --signal 9 kills. damage: --full 1 lets 100,000 keys differ as well.
         redis: --cuts 1 cuts the network as well, as root under `unshare --net`; sites always does.
-        redis: --strict 0 allows sloppy quorums, and checks only the guarantees that remain.
+        redis: the nodes get no options but their names, directories and addresses.
+        redis: --strict 0 selects available mode, and checks only the guarantees that remain.
         redis: --rolls 0 omits the rolling restarts, and --joins 0 the node that joins.
         """
 
@@ -49,7 +50,7 @@ enum Torture {
                 switch words.command {
                 case "handoff": max(4, words.number("nodes", or: 5))
                 case "ring": RingChange.nodeCount(words)
-                case "redis": max(3, words.number("nodes", or: 3))
+                case "redis": max(3, words.number("nodes", or: 5))
                 case "sites": 4
                 default: 3
                 }

@@ -2,11 +2,12 @@ import GyreBase
 import GyreCausality
 import GyreRedis
 
-/// Checks that the writes of a pipeline take effect in order (INV 37).
+/// Checks that the writes and reads of a pipeline take effect in order (INV 37).
 ///
-/// Each write creates a key of its own, which is never changed again. A reader on any node waits until one of these
-/// keys exists, and then reads the keys of the earlier writes. Such a key may be missing only if its write has replied
-/// with an error. A write without a reply is not excused: it must have been in the same transaction as the later one.
+/// Each write creates a key of its own, which is never changed again. A reader on any node reads one of these keys,
+/// and in the same pipeline the keys of the earlier writes. If the first key exists, another may be missing only if its
+/// write has replied with an error. A write without a reply is not excused: it must have been in the same transaction
+/// as the later one.
 final class PipelineOrder {
     private enum Form: CaseIterable {
         case plainSet
@@ -90,7 +91,7 @@ final class PipelineOrder {
         var gaps = self.gaps
         for writes in self.pipelines {
             for place in writes.indices where self.isStored(writes[place]) {
-                for earlier in Self.predecessors(of: place, in: writes) where !self.isStored(earlier) {
+                for earlier in writes[..<place] where !self.isStored(earlier) {
                     gaps.append(Gap(earlier: earlier, later: writes[place], at: self.world.queue.now))
                 }
             }
@@ -101,11 +102,6 @@ final class PipelineOrder {
             "at \(gap.at), \(gap.later.key) (\(gap.later.form)) existed without \(gap.earlier.key) "
                 + "(\(gap.earlier.form)), which an earlier write of its pipeline creates and "
                 + (gap.earlier.reply == nil ? "which has no reply" : "which was acknowledged"))
-    }
-
-    /// The writes that must take effect before the one at `place`. Consecutive plain `SET` commands may overlap.
-    private static func predecessors(of place: Int, in writes: [Write]) -> [Write] {
-        (0..<place).filter { earlier in writes[earlier...place].contains { $0.form != .plainSet } }.map { writes[$0] }
     }
 
     private func isStored(_ write: Write) -> Bool { self.world.latest(write.key) != nil }
@@ -119,7 +115,9 @@ final class PipelineOrder {
                 connection = host.connect()
                 commandCount = 0
             }
-            let form = Form.allCases[Int(self.random.below(UInt64(Form.allCases.count)))]
+            let form =
+                self.random.chance(1, in: 3)
+                ? .plainSet : Form.allCases[Int(self.random.below(UInt64(Form.allCases.count)))]
             let key = "pipeline:\(self.pipelines.count):\(place)"
             let commands = form.commands(creating: key)
             connection.send(commands)
@@ -131,20 +129,17 @@ final class PipelineOrder {
 
     private func poll(_ place: Int, of writes: [Write], at host: SimRedisHost, attempt: Int) {
         guard attempt < Self.pollsMax, self.world.isServing else { return }
-        host.connect().send(["EXISTS \(writes[place].key)"]) { replies in
-            guard replies[0] != .integer(1) else { return self.readPredecessors(of: place, in: writes, at: host) }
-            host.later(.microseconds(250 << Int64(attempt))) {
-                self.poll(place, of: writes, at: host, attempt: attempt + 1)
+        let earlier = writes[..<place]
+        host.connect().send(([writes[place]] + earlier).map { "EXISTS \($0.key)" }) { replies in
+            guard replies[0] == .integer(1) else {
+                return host.later(.microseconds(250 << Int64(attempt))) {
+                    self.poll(place, of: writes, at: host, attempt: attempt + 1)
+                }
             }
-        }
-    }
-
-    private func readPredecessors(of place: Int, in writes: [Write], at host: SimRedisHost) {
-        for earlier in Self.predecessors(of: place, in: writes) {
-            host.connect().send(["EXISTS \(earlier.key)"]) { replies in
-                if replies[0] == .integer(1) { self.world.mark(.pipelineOrdered) }
-                guard replies[0] == .integer(0) else { return }
-                self.gaps.append(Gap(earlier: earlier, later: writes[place], at: self.world.queue.now))
+            for (write, reply) in zip(earlier, replies.dropFirst()) {
+                if reply == .integer(1) { self.world.mark(.pipelineOrdered) }
+                guard reply == .integer(0) else { continue }
+                self.gaps.append(Gap(earlier: write, later: writes[place], at: self.world.queue.now))
             }
         }
     }

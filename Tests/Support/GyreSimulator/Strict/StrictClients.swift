@@ -164,23 +164,23 @@ final class StrictClients {
             self.put(key, as: name, at: host, then: then)
         case 6...9 where keys.count > 1 && key.kind == .register:
             self.useSeveralStrings(keys, as: name, at: host, then: then)
+        case 10 where keys.count > 1:
+            self.pipeline(keys.map(\.read), as: name, at: host, then: then)
         default:
             self.pipeline([commands[0]], as: name, at: host, then: then)
         }
     }
 
-    /// Sends commands in one pipeline, and records each as a separate operation in the history.
+    /// Sends commands in one pipeline, and records each as a separate operation that follows the previous one.
     func pipeline(
         _ commands: [StrictCommand], as client: String, at host: SimRedisHost, then: @escaping () -> Void
     ) {
         let operations = commands.map { self.begin([$0.meaning], as: client, at: host) }
+        if operations.count > 1 { self.history.notePipeline(of: operations) }
         host.connect().send(commands.map(\.line)) { replies throws(Violation) in
             for (index, command) in commands.enumerated() {
                 let isPlainSet = if case .set = command.meaning.action { true } else { false }
-                // A pipelined read has no valid result if the write before it has failed.
-                let isVoid = command.meaning.isRead && replies[..<index].contains { $0.code != nil }
-                let reply = isVoid && replies[index].code == "ERR" ? Reply(Failure.overloaded) : replies[index]
-                try self.finish(operations[index], reply, isLocked: !isPlainSet) { [$0] }
+                try self.finish(operations[index], replies[index], isLocked: !isPlainSet) { [$0] }
             }
             then()
         }

@@ -49,6 +49,13 @@ struct StrictHistory {
         return self.operations.count - 1
     }
 
+    /// Records that these operations were sent as one pipeline.
+    mutating func notePipeline(of indices: [Int]) {
+        for (place, index) in indices.enumerated() {
+            self.operations[index].place = HistoryOperation.PipelinePlace(pipeline: "\(indices[0])", index: place)
+        }
+    }
+
     /// Records the replies to the commands of an operation, one for each.
     mutating func complete(_ index: Int, with replies: [Reply], at now: Instant) throws(Violation) {
         let operation = self.operations[index]

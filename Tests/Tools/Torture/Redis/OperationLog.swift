@@ -47,6 +47,7 @@ final class OperationLog: Sendable {
             !completed.contains { $0.client.hasSuffix(interface.label) }
         }
         var problems = unused.map { "no operation \($0.label) succeeded" }
+        if !completed.contains(where: { $0.place?.index == 1 }) { problems.append("no pipeline succeeded") }
         if self.leases.withLock({ $0.acquiredCount }) == 0 { problems.append("no lease was acquired") }
         return problems + findings.map(\.description)
             + self.unexpectedReplies.withLock { $0 }

@@ -42,11 +42,10 @@ struct RedisRun {
         let network = self.hasCuts ? try await Network(self.cluster) : nil
         var faults = Faults(
             cluster: self.cluster, network: network, recorder: self.recorder, random: SeededRandom(seed: self.seed))
-        let hasSetting = self.isStrict ? try await StrictRedis.configure(self.cluster) : false
-        if self.isStrict, !hasSetting { say("  this binary has no strict keys, but is checked as if it had") }
+        if !self.isStrict { self.cluster.options += StrictRedis.off }
         try await faults.start(Array(self.cluster.addresses.indices))
         try await self.cluster.waitUntilNormal(within: Faults.patience)
-        if hasSetting { try await StrictRedis.waitUntilInForce(self.cluster) }
+        if self.isStrict { try await StrictRedis.waitUntilInForce(self.cluster) }
         try await wait(Faults.patience, until: "the jobs are in their list") {
             Carousel.fill(port: self.cluster.redisPorts[0])
         }

@@ -10,6 +10,7 @@ final class RoamingClient {
     private static let replySeconds = 3
     private static let meanRequestsPerVisit: UInt64 = 25
     private static let requestsPerLeaseRequest: UInt64 = 6
+    private static let requestsPerPipeline: UInt64 = 3
     private static let meanPauseMicroseconds: UInt64 = 40_000
 
     private let name: String
@@ -36,7 +37,7 @@ final class RoamingClient {
             if let victim { self.move(to: victim) }
             let request = StrictRequest.random(
                 writing: "\(self.name)-\(self.requestCount)", isBeforeFault: victim != nil, using: &self.random)
-            let isAnswered = self.perform(request) && self.maybeUseLease()
+            let isAnswered = self.perform(request) && self.maybeUseLease() && self.maybeSendPipeline()
             if isAnswered { self.recorder.next(self.name) }
             if !isAnswered || self.random.chance(1, in: Self.meanRequestsPerVisit) {
                 let distance = 1 + Int(self.random.below(UInt64(self.links.count - 1)))
@@ -86,6 +87,31 @@ final class RoamingClient {
         }
         self.links[self.node].close()
         return false
+    }
+
+    /// Sometimes sends several commands at once. Returns false after an error or a lost connection.
+    private func maybeSendPipeline() -> Bool {
+        guard self.random.chance(1, in: Self.requestsPerPipeline) else { return true }
+        let name = "\(self.name)-\(self.requestCount)"
+        let requests = StrictRequest.randomPipeline(writing: name, using: &self.random)
+        let began = self.now
+        let replies = self.links[self.node].call(requests.flatMap(\.words))
+        let ended = self.now
+        for (index, (request, reply)) in zip(requests, replies).enumerated() {
+            let outcome = request.results(of: reply).map { .completed($0) } ?? Self.failure(in: reply, isLocked: false)
+            if outcome == nil {
+                self.recorder.operations.recordUnexpected(
+                    "\(self.label): unexpected reply to \(request.words): \(reply)")
+            }
+            var operation = HistoryOperation(
+                client: self.label, commands: request.commands, began: began, ended: ended,
+                outcome: outcome ?? .unknown(isFenced: false))
+            operation.place = HistoryOperation.PipelinePlace(pipeline: name, index: index)
+            self.recorder.operations.record(operation)
+        }
+        let isAnswered = replies.allSatisfy { $0.outcome == .done }
+        if !isAnswered { self.links[self.node].close() }
+        return isAnswered
     }
 
     /// Watches and reads the key. Returns the condition under which the following transaction may take effect.

@@ -21,7 +21,7 @@ struct Sites {
         say("sites: n1 n2 and n3 n4, \(self.rounds) times apart, N=3 W=2 R=2")
         let network = try await Network(self.cluster)
         // The shortest that a node takes.
-        self.cluster.options = ["--expiry-delay", "10s"]
+        self.cluster.options = ["--expiry-delay", "10s"] + StrictRedis.off
         try await self.cluster.startAll()
         // Only the final reads must have seen everything.
         self.recorder.history.withLock { ($0.freshUntil, $0.exclusiveUntil) = (0, 0) }

@@ -1,17 +1,9 @@
 import Foundation
 
-/// Makes the Redis databases of a test cluster strict.
+/// The mode of a test cluster's Redis databases.
 enum StrictRedis {
-    private static let flag = "--strict-redis"
-
-    /// Adds the setting for nodes that are started later. Returns false if the binary is too old to know it.
-    static func configure(_ cluster: TestCluster) async throws -> Bool {
-        let help = try await cluster.gyre(["serve", "--help"])
-        try demand(help.code == 0, "gyre serve --help ended with \(help.code): \(help.error)")
-        guard help.out.contains(self.flag) else { return false }
-        cluster.options += [self.flag, "on"]
-        return true
-    }
+    /// The options that put a new cluster in available mode.
+    static let off = ["--strict-redis", "off"]
 
     /// Waits until every node reports that the guarantee is in force for database 0.
     static func waitUntilInForce(_ cluster: TestCluster) async throws {

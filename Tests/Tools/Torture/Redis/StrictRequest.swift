@@ -97,6 +97,17 @@ struct StrictRequest {
         return Self.choose(from: choices, &random)
     }
 
+    /// Chooses the commands of a pipeline on the keys of one pair. Each value begins with `value`.
+    static func randomPipeline(writing value: String, using random: inout SeededRandom) -> [StrictRequest] {
+        let keys = Family.pair.keys(Int(random.below(UInt64(self.groupsPerFamily)))).shuffled(using: &random)
+        // The pipeline has only reads, only writes, or both.
+        let writeOdds = random.below(3)
+        return (0..<Int(random.within(2...6))).map { index in
+            let action: HistoryCommand.Action = random.below(2) < writeOdds ? .set("\(value).\(index)") : .get
+            return StrictRequest([HistoryCommand(keys[index % 2], action)], as: .command)
+        }
+    }
+
     /// A plain `SET` is the only write that takes no lock.
     var isLocked: Bool {
         guard self.form == .command, self.commands.count == 1, case .set = self.commands[0].action else { return true }
