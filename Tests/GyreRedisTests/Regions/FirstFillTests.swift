@@ -81,7 +81,8 @@ struct FirstFillTests {
         #expect((0..<3).flatMap { regions.awaitedRegions(in: $0) } == [nil, nil, "us"])
         #expect(self.filling(2, of: regions) == ["us"])
 
-        try #require(try regions.ask(RegionChange(region: "us", seeds: []).request, in: 0) == self.passed)
+        try #require(
+            try regions.ask(RegionChange(region: "us", seeds: [], isForced: true).request, in: 0) == self.passed)
         try regions.wait(.seconds(2))
         #expect(regions.awaitedRegions(in: 2) == [nil])
         try self.expectKeys(in: regions)
