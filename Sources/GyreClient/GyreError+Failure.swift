@@ -108,7 +108,8 @@ extension GyreError {
 
     private static let corrupt = GyreError(
         .corrupt, "the key's record is corrupt or lost on its replicas",
-        try: "run 'gyre status', which names the lost keys and the next step")
+        try: "check the cluster's status, which names the lost keys and the next step",
+        command: "run 'gyre status', which names the lost keys and the next step")
 
     private static let lockTimeout = GyreError(
         .unavailable, "\(Failure.lockTimeout.explanation); nothing was changed",

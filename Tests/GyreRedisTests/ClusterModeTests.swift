@@ -79,7 +79,8 @@ struct ClusterModeTests {
         }
         try self.cluster.wait(.milliseconds(milliseconds))
         let after = try self.owners(at: 1)
-        #expect(zip(before, after).allSatisfy { $0 == 0 ? $1 != 0 : $0 == $1 })
+        // A ring without the node divides the slots anew.
+        #expect(zip(before, after).allSatisfy { $0 == 0 || how == "leave" ? $1 != 0 : $0 == $1 })
         #expect(try self.owners(at: 2) == after && self.owners(at: 3) == after)
         try self.expectEachKeyOnce(at: [1, 2, 3])
     }

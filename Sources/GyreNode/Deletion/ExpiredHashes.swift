@@ -1,5 +1,4 @@
-package import GyreBase
-import GyreRing
+import GyreBase
 import GyreStorage
 
 /// The search of the expiry index for hashes whose fields have all expired.
@@ -9,7 +8,7 @@ import GyreStorage
 struct ExpiredHashes {
     /// The position of the first entry for a hash.
     static let first = EndingPlace(Ending(fieldsEnd: 0))
-    fileprivate static let countMax = 512
+    private static let countMax = 512
     private static let retryDelay = TimeSpan.seconds(5)
 
     /// The lowest position at which there may be an entry that has not been listed; nil if there is none.
@@ -19,14 +18,14 @@ struct ExpiredHashes {
     /// Whether the search has started again from `first`, and has not yet reached the present.
     private(set) var isRetrying = false
     /// The hashes that the executor has yet to take. The search pauses until it has.
-    fileprivate var found: [ObjectName] = []
+    var found: [ObjectName] = []
 
     mutating func expectEntries(from place: EndingPlace) {
         if self.next.map({ place.ending <= $0.ending }) ?? true { self.next = EndingPlace(place.ending) }
     }
 
     /// Returns the next query, if one is due.
-    fileprivate mutating func beginListing(at now: Now) -> EndingRange? {
+    mutating func beginListing(at now: Now) -> EndingRange? {
         guard !self.isListing, self.found.isEmpty else { return nil }
         if let retryAt = self.retryAt, now.instant >= retryAt, !self.isRetrying {
             self.retryAt = nil
@@ -41,36 +40,11 @@ struct ExpiredHashes {
     }
 
     /// `page` is nil if the index could not be read.
-    fileprivate mutating func endListing(_ page: ObjectPage?, at now: Instant) {
+    mutating func endListing(_ page: ObjectPage?, at now: Instant) {
         self.isListing = false
         if page?.isComplete ?? true { self.isRetrying = false }
         if page?.entries.isEmpty != true { self.retryAt = self.retryAt ?? now.advanced(by: Self.retryDelay) }
         guard let place = page?.nextEnding else { return }
         if self.next.map({ place.ending < $0.ending }) ?? true { self.next = place }
-    }
-}
-
-extension Node {
-    /// Returns the hashes that this node should remove, if their fields have indeed all expired.
-    package mutating func takeExpiredHashes() -> [ObjectName] {
-        defer { self.expiry.hashes.found = [] }
-        return self.expiry.hashes.found
-    }
-
-    mutating func findExpiredHashes() {
-        guard !self.isNoMember, !self.isTimeDisputed, let range = self.expiry.hashes.beginListing(at: self.now)
-        else { return }
-        self.store(.endings(self.diskTag(.expiry(.hashes)), range))
-    }
-
-    mutating func onExpiredHashesListed(_ outcome: StorageOutcome) {
-        guard case .listed(let page) = outcome else { return self.expiry.hashes.endListing(nil, at: self.now.instant) }
-        let isRetrying = self.expiry.hashes.isRetrying
-        let names = page.entries.map(\.name).filter { name in
-            let owners = self.reachableOwners(of: name)
-            return isRetrying ? owners.contains(self.me) : owners.first == self.me
-        }
-        self.expiry.hashes.found = names
-        self.expiry.hashes.endListing(page, at: self.now.instant)
     }
 }

@@ -1,4 +1,4 @@
-import GyreBase
+package import GyreBase
 import GyreCausality
 import GyreMessages
 import GyreStorage
@@ -156,5 +156,31 @@ extension Node {
         let delay = UInt64(max(0, self.options.deletion.expiryDelay.wholeMilliseconds))
         let time = self.removalTime(inCluster: now).milliseconds
         return WallTime(milliseconds: time - min(time, delay))
+    }
+}
+
+/// Finds the hashes whose fields have all expired. See `ExpiredHashes`.
+extension Node {
+    /// Returns the hashes that this node should remove, if their fields have indeed all expired.
+    package mutating func takeExpiredHashes() -> [ObjectName] {
+        defer { self.expiry.hashes.found = [] }
+        return self.expiry.hashes.found
+    }
+
+    private mutating func findExpiredHashes() {
+        guard !self.isNoMember, !self.isTimeDisputed, let range = self.expiry.hashes.beginListing(at: self.now)
+        else { return }
+        self.store(.endings(self.diskTag(.expiry(.hashes)), range))
+    }
+
+    private mutating func onExpiredHashesListed(_ outcome: StorageOutcome) {
+        guard case .listed(let page) = outcome else { return self.expiry.hashes.endListing(nil, at: self.now.instant) }
+        let isRetrying = self.expiry.hashes.isRetrying
+        let names = page.entries.map(\.name).filter { name in
+            let owners = self.reachableOwners(of: name)
+            return isRetrying ? owners.contains(self.me) : owners.first == self.me
+        }
+        self.expiry.hashes.found = names
+        self.expiry.hashes.endListing(page, at: self.now.instant)
     }
 }

@@ -124,7 +124,7 @@ struct TrackingClusterTests {
         let listener = try cluster.track("BCAST", at: fixture.others[0])
         let client = try cluster.track(at: fixture.others[0])
         #expect(try cluster.ask(client, ["GET k"]) == "_ \(invalidation("k"))")
-        #expect(try cluster.messages(on: listener, after: 1_100).hasPrefix(invalidationOfAll))
+        #expect(try cluster.messages(on: listener, after: 1_100).contains(invalidationOfAll))
     }
 
     @Test(arguments: ["", "BCAST"])

@@ -66,10 +66,11 @@ def lose_all_copies(data, key):
     assert all(node.metric("gyre_store_damaged") == 1 for node in nodes)
     assert all(list((node.data / "damaged-1").glob("*.ldb")) for node in nodes)
     client = nodes[0].client()
-    assert is_error(client("GET", key))
+    until(lambda: is_error(client("GET", key), "CORRUPT"), "the node knows that all owners have lost the key")
+    assert is_error(client("APPEND", key, "!"), "CORRUPT")
     keys = [other for other in data.values if other not in lost]
     replies = client.pipeline([("GET", other) for other in keys])
-    # A key that shares a Merkle leaf with a lost key is unavailable too.
+    # A key that shares a Merkle leaf with a lost key fails too.
     assert sum(reply != data.values[other] for other, reply in zip(keys, replies, strict=True)) <= len(lost)
     assert all(reply == data.values[other] or is_error(reply) for other, reply in zip(keys, replies, strict=True))
 
