@@ -79,7 +79,8 @@ import Testing
 
     @Test func withoutALockOneReplicaIsEnough() throws {
         let cluster = try RedisCluster(nodes: 3)
-        try converse("SET n 5 | SADD s a\nwait 500", in: cluster)
+        _ = try cluster.ask(.admin(.bucketSet(BucketName.redisDatabases[0], [.sloppy(true)])))
+        try converse("wait 500\nSET n 5 | SADD s a\nwait 500", in: cluster)
         cluster.isolate([0])
         var increment = try self.request(.increment(by: 1), on: "n")
         increment.readTimeoutMilliseconds = 200

@@ -178,13 +178,13 @@ struct StrictWriteTests {
 
     // MARK: - Locks
 
-    @Test(arguments: [(QuorumSize.standard, true), (.count(2), true), (.one, false)])
-    func aKeyOperationLocksUnlessItAsksForLessThanAMajority(reads: QuorumSize, locks: Bool) throws {
+    @Test(arguments: [QuorumSize.standard, .count(2), .one])
+    func aKeyOperationLocksWhateverItsReadQuorum(reads: QuorumSize) throws {
         let cluster = try RedisCluster.strict(nodes: 3)
         var request = try KeyOperationRequest(.increment(by: 2), on: name("n"))
         request.reads = reads
         #expect(try cluster.perform(request) == .operated(.incremented(sum: 2)))
-        #expect(cluster.takeGets().map { $0.lock != nil } == [locks])
+        #expect(cluster.takeGets().map { $0.lock != nil } == [true])
     }
 
     @Test(arguments: [("DEL h", ":1"), ("SET h v NX", "$-1"), ("DEL h other", ":1")])

@@ -56,7 +56,7 @@ def read_until(node, keys, is_over):
 @pytest.mark.parametrize(("replicas", "count"), [(1, 1), pytest.param(3, 4, marks=pytest.mark.long)])
 def test_no_read_misses_a_write_after_joining_nodes_are_removed(cluster, replicas, count):
     faults = Faults(cluster)
-    nodes = cluster(3, partitions=256, replicas=replicas, strict_redis="on", env=faults.env)
+    nodes = cluster(3, partitions=256, replicas=replicas, env=faults.env)
     assert set(nodes[0].client().pipeline([["SET", key, key] for key in KEYS])) == {"OK"}
     abandoned = abandon_join(nodes, faults, count)
     add_nodes(nodes, count + 1)

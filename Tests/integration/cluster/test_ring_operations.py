@@ -14,7 +14,7 @@ KEYS = [f"key:{number}" for number in range(300)]
 
 
 def start(cluster, count, **options):
-    nodes = cluster(count, partitions=64, durability="none", strict_redis="on", **options)
+    nodes = cluster(count, partitions=64, durability="none", **options)
     assert set(nodes[0].client().pipeline([["SET", key, key] for key in KEYS])) == {"OK"}
     return nodes
 
@@ -41,7 +41,7 @@ def assert_kept(node):
 
 def test_a_join_and_a_change_of_n_are_canceled(cluster):
     faults = Faults(cluster)
-    nodes = cluster(4, partitions=512, strict_redis="on", env=faults.env)
+    nodes = cluster(4, partitions=512, env=faults.env)
     assert set(nodes[0].client().pipeline([["SET", key, key] for key in KEYS])) == {"OK"}
     assert nodes[0].gyre("cancel").stdout == "no ring change is in progress\n"
     joiner = add_held_node(nodes)
@@ -207,7 +207,7 @@ def test_the_documented_rolling_restart_causes_no_error_at_the_running_nodes(clu
     section = (ROOT / "docs/operating/operations.md").read_text().partition("## Restart the cluster")[2]
     before, after = re.search(r"```sh\n(.*?)```", section, re.DOTALL)[1].split("sudo systemctl restart gyre\n")
     assert "can-stop" in before
-    nodes = cluster(5, strict_redis="on")
+    nodes = cluster(5)
 
     def run(script, node):
         prelude = 'sudo() { shift; "$0" "$@"; }\n'

@@ -338,7 +338,7 @@ def test_read_only_scripts_cannot_delay_a_script_that_holds_locks(cluster):
 
 @pytest.mark.parametrize("size", [3, pytest.param(5, marks=pytest.mark.long)])
 def test_readers_and_writers_of_undeclared_keys_do_not_deadlock(cluster, size):
-    nodes = cluster(size, memory="64MiB", strict_redis="on")
+    nodes = cluster(size, memory="64MiB")
     assert served(lambda: nodes[0].client()("MSET", "a", 0, "b", 0)) == "OK"
     write = "return {redis.call('incr', 'a'), redis.call('incr', 'b')}"
     read = ("EVAL_RO", "return {redis.call('get', 'a'), redis.call('get', 'b')}", 0)
