@@ -72,7 +72,7 @@ package final class Execution {
     private var number: UInt64?
     private(set) var (attempts, extensions) = (0, 0)
     /// How often the wait for the locks has timed out behind a large transaction.
-    private var lockTimeouts = 0
+    var lockTimeouts = 0
     /// Whether the transaction may read a key from only one replica. After a conflict, it instead reads and repairs all
     /// replicas, and settles unfinished writes of strict keys as it reads (see `Store.leavesPromiseOpen`).
     var defersValidation = true
@@ -163,14 +163,6 @@ package final class Execution {
                 }
             }
         }
-    }
-
-    private func onLockTimeout() {
-        guard self.executor.store.mayWaitAgain(since: self.forwardAt, repeats: self.lockTimeouts) else {
-            return self.end(.busy)
-        }
-        self.lockTimeouts += 1
-        self.beginAgain()
     }
 
     private func keepLocks() {

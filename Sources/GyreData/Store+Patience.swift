@@ -4,12 +4,18 @@ package import GyreMessages
 /// Waiting for a large transaction, which keeps its keys locked for longer than a request's timeout.
 extension Store {
     /// Whether a large transaction holds locks on this node, or did a moment ago.
-    var hasLargeTransaction: Bool { self.lastLargeTransaction.map { self.instant.since($0) < .seconds(1) } ?? false }
+    var hasLargeTransaction: Bool { self.sawLargeTransaction(within: .seconds(1)) }
+
+    private func sawLargeTransaction(within span: TimeSpan) -> Bool {
+        self.lastLargeTransaction.map { self.instant.since($0) < span } ?? false
+    }
 
     /// Whether to repeat a request that has failed without effect, because it may have timed out behind a large
     /// transaction. Each attempt waits for about three seconds, so a request fails after about a minute.
     func mayWaitAgain(since began: Instant, repeats: Int) -> Bool {
-        repeats < 20 && self.instant.since(began) >= Execution.slowFailure && self.hasLargeTransaction
+        // The span is generous, because the transaction may have continued on other owners without this node.
+        repeats < 20 && self.instant.since(began) >= Execution.slowFailure
+            && self.sawLargeTransaction(within: .seconds(15))
     }
 
     /// Sends a read, or a write for which the caller holds no lock, and repeats it while `mayWaitAgain`.
@@ -27,5 +33,16 @@ extension Store {
             if case .write(let write) = request, !self.usesBallots(in: write.name.bucket) { return then(response) }
             self.askPatiently(request, timeout: timeout, repeats: repeats + 1, then: then)
         }
+    }
+}
+
+extension Execution {
+    /// Handles a transaction's timeout in the queue for a lock.
+    func onLockTimeout() {
+        guard self.executor.store.mayWaitAgain(since: self.forwardAt, repeats: self.lockTimeouts) else {
+            return self.end(.busy)
+        }
+        self.lockTimeouts += 1
+        self.beginAgain()
     }
 }

@@ -136,7 +136,8 @@ struct LimitTests {
     }
 
     @Test func repliesThatWaitForAnEarlierOneCount() throws {
-        let cluster = try RedisCluster()
+        // Only in available mode do reads finish before an earlier write of another key.
+        let cluster = try PipelineMode.available.cluster()
         try converse("SETRANGE k 1048575 x", in: cluster)
         let (holder, connection) = (cluster.connect(), cluster.connect())
         try cluster.send(holder, "EVAL 'SLEEP 1000' 1 a")

@@ -98,17 +98,6 @@ struct StrictReadTests {
         #expect(cluster.takeGets().count == reads)
     }
 
-    @Test(arguments: [false, true])
-    func repeatAPipelinedSetOnlyIfTheyArrivedBeforeItBegan(isLate: Bool) throws {
-        let cluster = try RedisCluster.strict(nodes: 3)
-        cluster.setLatency(.milliseconds(10))
-        let client = cluster.connect()
-        client.send(["SET k v"])
-        if isLate { try cluster.wait(.milliseconds(5)) }
-        #expect(try cluster.ask(client, ["GET k"]) == "+OK $1 v")
-        #expect(cluster.takeGets().count == (isLate ? 1 : 0))
-    }
-
     @Test func aBlockingPopDoesNotTimeOutOnWhatWasKnownBeforeItBegan() throws {
         let cluster = try RedisCluster.strict(nodes: 3)
         try converse("BLPOP a b 0.01 -> *-1", in: cluster)

@@ -38,7 +38,9 @@ extension Node {
                 holders: coordination.holders.map(\.node), deciders: first.readPlaces.map(first.node))
         }
         coordination.phase = .voting
-        coordination.deadline = self.now.instant.advanced(by: Self.waitMost).advanced(by: coordination.transferTime * 2)
+        // A silent holder is skipped earlier, so the deadline can allow for holders that are much slower than usual.
+        let timeout = Self.waitMost + coordination.transferTime * 2 + coordination.workTime * 4
+        coordination.deadline = self.now.instant.advanced(by: timeout)
         guard !coordination.holders.isEmpty else { return self.end(coordination, .transacted) }
         guard let parties = coordination.parties else {
             if coordination.hasDeferredReads { return self.validateReads(of: coordination) }

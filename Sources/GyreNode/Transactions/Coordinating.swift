@@ -111,7 +111,9 @@ extension Node {
     mutating func ask(_ holder: Coordination.Holder, _ coordination: Coordination, _ question: TransactionMessage) {
         if holder.question == nil { holder.askedAt = self.now.instant }
         holder.question = question
-        holder.repeatAt = self.now.instant.advanced(by: coordination.transferTime)
+        // Back off in a large transaction, because decoding a repeated request would slow a busy holder further.
+        let waited = coordination.workTime > .zero ? self.now.instant.since(holder.askedAt) : .zero
+        holder.repeatAt = self.now.instant.advanced(by: coordination.transferTime + waited)
         self.tell(holder.node, coordination.id, question)
     }
 
