@@ -12,10 +12,12 @@ extension Store {
 
     /// Whether to repeat a request that has failed without effect, because it may have timed out behind a large
     /// transaction. Each attempt waits for about three seconds, so a request fails after about a minute.
-    func mayWaitAgain(since began: Instant, repeats: Int) -> Bool {
-        // The span is generous, because the transaction may have continued on other owners without this node.
-        repeats < 20 && self.instant.since(began) >= Execution.slowFailure
-            && self.sawLargeTransaction(within: .seconds(15))
+    ///
+    /// The transaction may have continued on other owners without this node, so a request that `wasQueued` for a lock
+    /// keeps waiting once it has begun to.
+    func mayWaitAgain(since began: Instant, repeats: Int, wasQueued: Bool) -> Bool {
+        guard repeats < 20, self.instant.since(began) >= Execution.slowFailure else { return false }
+        return wasQueued && repeats > 0 || self.sawLargeTransaction(within: .seconds(15))
     }
 
     /// Sends a read, or a write for which the caller holds no lock, and repeats it while `mayWaitAgain`.
@@ -24,11 +26,13 @@ extension Store {
     ) {
         let began = self.instant
         self.ask(request, timeout: timeout) { [unowned self] response in
+            let wasQueued: Bool
             switch response {
-            case .failed(.unavailable), .failed(.lockTimeout): break
+            case .failed(.lockTimeout): wasQueued = true
+            case .failed(.unavailable): wasQueued = false
             default: return then(response)
             }
-            guard self.mayWaitAgain(since: began, repeats: repeats) else { return then(response) }
+            guard self.mayWaitAgain(since: began, repeats: repeats, wasQueued: wasQueued) else { return then(response) }
             // In available mode, a later `SET` of the same key may be in flight, and must stay the last one.
             if case .write(let write) = request, !self.usesBallots(in: write.name.bucket) { return then(response) }
             self.askPatiently(request, timeout: timeout, repeats: repeats + 1, then: then)
@@ -39,7 +43,8 @@ extension Store {
 extension Execution {
     /// Handles a transaction's timeout in the queue for a lock.
     func onLockTimeout() {
-        guard self.executor.store.mayWaitAgain(since: self.forwardAt, repeats: self.lockTimeouts) else {
+        guard self.executor.store.mayWaitAgain(since: self.forwardAt, repeats: self.lockTimeouts, wasQueued: true)
+        else {
             return self.end(.busy)
         }
         self.lockTimeouts += 1

@@ -17,7 +17,6 @@ extension Node {
 
     mutating func commit(_ coordination: Coordination, _ writes: [WriteRequest]) {
         guard self.add(writes, to: coordination) else { return }
-        coordination.workTime = TransactionState.workTime(forKeys: coordination.keys.count)
         // Abort if a key that is only read has an unfinished ballot promise. The next attempt's read resolves it.
         guard !coordination.leavesPromiseOpen else { return self.abort(coordination, .conflict) }
         guard coordination.isCarried(by: { coordination.holder($0) != nil }) else {

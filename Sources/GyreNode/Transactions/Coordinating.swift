@@ -82,7 +82,7 @@ extension Node {
             (coordination.phase, coordination.deadline) = (.locked, .distantFuture)
             return self.reply(coordination, .transacted)
         }
-        coordination.deadline = self.now.instant.advanced(by: Self.waitMost)
+        coordination.deadline = self.now.instant.advanced(by: Self.waitMost + coordination.workTime)
         guard first.isBlocked else {
             for holder in missing { self.askLocks(of: holder, coordination, most: TransactionLimits.pieceKeys) }
             return

@@ -92,8 +92,6 @@ final class Coordination {
     var bytes = 0
     /// The total length of the keys.
     var keyBytes = 0
-    /// The time that a holder may need for the commit because of the number of keys. It is zero before the commit.
-    var workTime = TimeSpan.zero
     /// Whether strict keys may be read from only one holder.
     var defersValidation = false
     /// Whether the transaction is read-only and is waiting for the holders to compare their records.
@@ -106,6 +104,8 @@ final class Coordination {
     }
 
     func holder(_ node: NodeID) -> Holder? { self.holders.first { $0.node == node } }
+
+    var workTime: TimeSpan { TransactionState.workTime(forKeys: self.keys.count) }
 
     var hasDeferredReads: Bool { self.keys.contains { $0.deferredRead != nil } }
 

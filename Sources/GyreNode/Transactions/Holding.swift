@@ -67,6 +67,7 @@ extension Node {
             }
         }
         part.wanted = []
+        if part.workTime > .zero { self.transactions.largeSeenAt = self.now.instant }
         // Wait for pending writes: the transaction's dot will cover their dots, so its reads must see them.
         self.awaitWrites(for: part, includingMerges: false)
     }

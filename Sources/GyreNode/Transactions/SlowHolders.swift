@@ -44,7 +44,10 @@ extension Node {
 
     /// Whether `node` is slow, and the other holders are enough to lock, read and write each of its keys.
     private mutating func mayLeaveOut(_ node: NodeID, of coordination: Coordination) -> Bool {
-        guard self.isAvoided(node), let holder = coordination.holder(node) else { return false }
+        // A large transaction makes its owners look slow, and they must know of it to let their clients wait for it.
+        guard coordination.keys.count <= TransactionLimits.pieceKeys, self.isAvoided(node),
+            let holder = coordination.holder(node)
+        else { return false }
         for place in holder.places {
             let key = coordination.keys[place]
             let reads = self.needed(by: GetRequest(name: key.name))?.all ?? self.quorum.reads
