@@ -127,7 +127,10 @@ struct CutTests {
         let waiter = (holder + 1) % 3
         cluster.ask(waiter, try self.request(.putIfAbsent, 0, cluster), timeout: .seconds(10))
         cluster.advance(.seconds(2))
-        guard case .failed(.unavailable)? = cluster.latestAnswer(waiter) else { return #expect(Bool(false)) }
+        switch cluster.latestAnswer(waiter) {
+        case .failed(.unavailable), .failed(.lockTimeout): break
+        case let answer: Issue.record("\(String(describing: answer))")
+        }
     }
 
     /// Each node asks again as soon as it is answered, as for a counter that many clients share. The cut comes while one of them holds the object.

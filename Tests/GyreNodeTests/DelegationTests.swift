@@ -14,7 +14,7 @@ struct DelegationTests {
     private let outsider: Int
 
     init() throws {
-        let cluster = try TestCluster(count: 4)
+        let cluster = try TestCluster(count: 4, isRedisStrict: false)
         cluster.advance(.seconds(2))
         let key = try StrictKey(in: cluster)
         let owners = key.owners

@@ -18,13 +18,13 @@ import Testing
 
     // MARK: - Which buckets are strict
 
-    @Test(arguments: [(1, true), (3, true), (4, false)])
-    func redisDatabasesAreStrictWithAtMostNNodes(count: Int, isStrict: Bool) throws {
+    @Test(arguments: [1, 3, 4])
+    func redisDatabasesAreStrictAtAnySize(count: Int) throws {
         let cluster =
             try count == 1 ? TestCluster(count: 1, replicas: 1, reads: 1, writes: 1) : TestCluster(count: count)
         cluster.advance(.seconds(2))
-        #expect(self.usesBallots(cluster, "redis") == isStrict)
-        #expect(self.usesBallots(cluster, "redis:15") == isStrict)
+        #expect(self.usesBallots(cluster, "redis"))
+        #expect(self.usesBallots(cluster, "redis:15"))
         #expect(!self.usesBallots(cluster, "default"))
     }
 
@@ -313,8 +313,10 @@ import Testing
         #expect(key.storedEverywhere == [["third"], ["third"], ["third"]])
     }
 
-    @Test func aWriteBelowAMajorityWorksAloneAndSurvivesHigherBallots() throws {
-        let key = try StrictKey()
+    @Test func aWriteBelowAMajorityThatWasAcceptedSurvivesHigherBallots() throws {
+        let cluster = try TestCluster(count: 3) { $0.refusesWeakWrites = false }
+        cluster.advance(.seconds(2))
+        let key = try StrictKey(in: cluster)
         key.put("first", at: 0)
         key.cluster.disconnect([0])
         #expect(key.put("strict", at: 1).isStored)
@@ -355,7 +357,7 @@ import Testing
         if isStrict {
             second.put("plain", at: survivor)
             cluster.advance(.seconds(1))
-            #expect(cluster.latestAnswer(survivor).isUnavailable)
+            #expect(cluster.latestAnswer(survivor) == .failed(.lockTimeout))
         }
 
         cluster.heal()

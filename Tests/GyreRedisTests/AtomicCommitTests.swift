@@ -154,7 +154,7 @@ struct AtomicCommitTests {
         let cluster = try RedisCluster(nodes: place.nodes, collects: collects)
         let (before, after) = (cluster.connect(place.node), cluster.connect(place.node))
         try converse("WATCH k", in: cluster, on: before)
-        try converse("SET k v | DEL k", in: cluster)
+        try converse("SET k v\nDEL k", in: cluster)
         try converse("WATCH k", in: cluster, on: after)
         // An end mark rests for three seconds. It is collected while transactions run.
         if collects { try cluster.wait(.milliseconds(2_900)) }

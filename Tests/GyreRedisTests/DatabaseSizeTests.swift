@@ -69,6 +69,9 @@ struct DatabaseSizeTests {
     @Test("lists nothing while keys are added all the time, and counts those that were there before")
     func busy() throws {
         let cluster = try RedisCluster(nodes: 3)
+        // Only in available mode do the `SET`s of one connection overlap.
+        _ = try cluster.ask(.admin(.bucketSet(BucketName.redisDatabases[0], [.sloppy(true)])))
+        try cluster.wait(.seconds(1))
         cluster.setLatency(.milliseconds(20))
         let (writers, reader) = ((0..<3).map { cluster.connect($0) }, cluster.connect())
         var sent = 0
