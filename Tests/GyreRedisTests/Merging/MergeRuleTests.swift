@@ -89,7 +89,8 @@ struct MergeRuleTests {
     func flushedApart() throws {
         let cluster = try RedisCluster(nodes: 3, collects: true)
         try converse("RPUSH q j1 j2\nSET s session\nINCRBY n 100", in: cluster)
-        _ = try cluster.ask(.admin(.bucketSet(BucketName(ByteBuffer(string: "redis")), [.reads(.one), .writes(.one)])))
+        let changes: [BucketChange] = [.reads(.one), .writes(.one), .sloppy(true)]
+        _ = try cluster.ask(.admin(.bucketSet(BucketName(ByteBuffer(string: "redis")), changes)))
         try cluster.wait(.seconds(3))
         cluster.isolate([0])
         try converse("wait 15000\nRPUSH q j3\nEXPIRE s 900\nINCR n", in: cluster)

@@ -5,7 +5,7 @@ from harness import is_error, until
 
 def test_last_node_runs_a_transaction_key_by_key_unless_sloppy_is_off(cluster):
     nodes = cluster(3, partitions=64)
-    nodes[0].gyre("bucket", "set", "redis", "r=1", "w=1", admin=True)
+    nodes[0].gyre("bucket", "set", "redis", "r=1", "w=1", "sloppy=on", admin=True)
     for node in nodes[1:]:
         node.stop()
     client = nodes[0].client()

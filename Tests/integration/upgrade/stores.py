@@ -124,6 +124,11 @@ def serve_without_peers(cluster, data):
     return serve(cluster, data, replicas=None, reads=1, writes=1)
 
 
+def read_databases_alone(node):
+    """Lets a node without peers read Redis database 0, which ignores --reads=1."""
+    until(lambda: node.gyre("bucket", "set", "redis", "r=1", admin=True, code=None).code == 0, "the node accepts the property")
+
+
 def describe(node, names):
     """What the command line reports about these (bucket, key) pairs, their buckets and the hints."""
 

@@ -9,7 +9,7 @@ import pytest
 from harness import is_error, served
 from harness.formats import PREVIOUS_FORMAT, disk_format, identity
 from releases import RELEASES
-from stores import RECORDINGS, extract, serve
+from stores import RECORDINGS, extract, read_databases_alone, serve
 
 # The recordings that have data directories. Of the backups, only the first includes the node that it was taken from.
 STORES = sorted(path.name.removesuffix(".tar.xz") for path in RECORDINGS.glob("*.tar.xz") if not path.match("backup[2-9]*"))
@@ -27,6 +27,8 @@ def contents(node, recording):
     def report(*words):
         return node.json(*words, admin=True)
 
+    buckets = [(bucket["bucket"], bucket["own"]) for bucket in report("bucket", "list")["buckets"]]
+    read_databases_alone(node)
     client = node.client(*LOGINS.get(recording, ()), decode=False)
     assert not is_error(served(lambda: client("DBSIZE")))
     records = {}
@@ -42,7 +44,7 @@ def contents(node, recording):
     return {
         "records": records,
         "hints": {member["name"]: member["hints_pending"] for member in report("status")["nodes"]},
-        "buckets": [(bucket["bucket"], bucket["own"]) for bucket in report("bucket", "list")["buckets"]],
+        "buckets": buckets,
         "users": client("ACL", "LIST"),
         "identity": [identity(node.data)[field] for field in ("node", "name", "replicas", "partitions")],
     }
