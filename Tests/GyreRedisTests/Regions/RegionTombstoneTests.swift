@@ -25,7 +25,8 @@ struct RegionTombstoneTests {
 
     /// Deletes keys, and cuts the leader of the round off when it has dropped their tombstones and the others have not.
     private func interruptDrop(in regions: LinkedRegions) throws {
-        try regions.ask((0..<20).flatMap { ["SET k\($0) v", "DEL k\($0)"] }, in: 0)
+        try regions.ask((0..<20).map { "SET k\($0) v" }, in: 0)
+        try regions.ask((0..<20).map { "DEL k\($0)" }, in: 0)
         try regions.settle()
         try regions.wait(.seconds(30)) { regions.clusters.contains { $0.storedNames.isEmpty } }
         let leader = try #require(regions.clusters.firstIndex { $0.storedNames.isEmpty })
