@@ -45,7 +45,10 @@ struct BucketRoutes: Sendable {
                 if case .failed(let failure) = response { throw GyreError(failure, isRead: true) }
                 return response
             }
-        } catch { throw Refusal(error) }
+        } catch {
+            // HTTP has no way to force the change, so the advice is that of the command line.
+            throw error.code == .badRequest ? .badRequest(error.message, try: error.commandHint) : Refusal(error)
+        }
         if !changes.isEmpty { _ = try await self.objects.ask(.admin(.bucketSet(bucket, changes)), self.changeTimeout) }
         return Answer(.noContent)
     }

@@ -11,6 +11,8 @@ struct CollectionDocument {
 
     /// The requested change. Removals are applied first, and affect only what the client has seen.
     private(set) var change: CollectionChange
+    /// The top-level registers and counters that the change uses, with the type that each stored field must have.
+    private var sharedFields: [ByteBuffer: MapField] = [:]
     private let type: DataType
     private var bytes = 0
 
@@ -30,6 +32,29 @@ struct CollectionDocument {
             let example = type == .sets ? #"{"add":"a"}"# : #"{"update":{"name_register":"text","visits_counter":1}}"#
             throw .badRequest("the body contains no changes", try: "send a document such as \(example)")
         }
+    }
+
+    /// Whether `check(against:at:)` can refuse the change.
+    var dependsOnStoredTypes: Bool { !self.sharedFields.isEmpty }
+
+    /// Refuses to overwrite or remove a register through the name of a counter, or the reverse.
+    func check(against hash: Collection, at now: UInt64) throws(Refusal) {
+        for (key, field) in self.sharedFields {
+            guard let value = hash.value(of: key, at: now) else { continue }
+            let stored: MapField = hash.isNumber(key) && Counter.number(value) != nil ? .counter : .register
+            guard stored != field else { continue }
+            let name = String(buffer: key).prefix(100)
+            throw .badRequest(
+                "'\(name)\(field.rawValue)' would be stored in the same hash field as '\(name)\(stored.rawValue)'",
+                try: "use another name, or remove '\(name)\(stored.rawValue)' first")
+        }
+    }
+
+    /// Notes the type of a field. After a removal in the same document, an update may choose either type.
+    private mutating func expect(_ field: MapField, at key: String) {
+        let bytes = ByteBuffer(string: key)
+        guard key.utf8.first != 0, self.sharedFields[bytes] == nil else { return }
+        self.sharedFields[bytes] = field
     }
 
     /// Adds the edit that `make` builds for the member with that name.
@@ -76,6 +101,7 @@ struct CollectionDocument {
         var removed: Set<[UInt8]> = []
         for name in try Self.names("remove", in: object) where removed.insert(Array(name.utf8)).inserted {
             let (field, key) = try Self.field(name, at: path)
+            self.expect(field, at: key)
             if field == .register || field == .counter {
                 try self.note(key) { .remove($0) }
             } else {
@@ -91,6 +117,7 @@ struct CollectionDocument {
                     "a register and a counter cannot both be named '\(key.prefix(100))', "
                         + "because they are stored in the same hash field")
             }
+            self.expect(field, at: key)
             let count = self.change.edits.count
             try self.update(field, named: name, key: key, with: value, depth: depth)
             guard self.change.edits.count > count else {

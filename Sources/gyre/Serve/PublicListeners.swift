@@ -15,6 +15,7 @@ enum PublicListeners {
         let lacksTLS = options.origins["tls"] == nil && options.tls == nil
         guard let address = options.publicListeners.first, lacksAuth || lacksTLS else { return }
         let missing = (lacksAuth ? ["auth"] : []) + (lacksTLS ? ["tls"] : [])
+        let isOtherOff = !lacksAuth && options.leastAccess != .on || !lacksTLS && options.tls == nil
         let files = "\(self.certificates)/\(options.name)"
         var flags = lacksAuth ? ["--auth", "on"] : []
         var commands: [[String]] = []
@@ -26,7 +27,8 @@ enum PublicListeners {
         commands.append(CommandLine.arguments.dropFirst() + flags)
         var paragraphs = [
             "other machines could reach this node at \(address), so you must set "
-                + missing.map { "--\($0)" }.joined(separator: " and ") + ". To secure a new cluster, run:",
+                + missing.map { "--\($0)" }.joined(separator: " and ") + ". "
+                + (isOtherOff ? "To turn it on in" : "To secure") + " a new cluster, run:",
             self.script(commands),
         ]
         if lacksTLS { paragraphs.append("Create the certificates of all nodes in the same directory.") }

@@ -129,13 +129,23 @@ def test_the_property_strict_is_applied(node):
     assert send(node, "GET", path).json()["props"]["strict"] == "off"
 
 
+def test_a_register_and_a_counter_with_one_name_do_not_destroy_each_other(node):
+    path = "/types/maps/buckets/b/datatypes/names"
+    assert send(node, "POST", path, {"update": {"visits_counter": 2, "zip_register": "2"}}).status == 204
+    for update in {"remove": "zip_counter"}, {"update": {"visits_register": "many"}}, {"update": {"zip_counter": 5}}:
+        response = send(node, "POST", path, update)
+        assert response.status == 400 and "same hash field" in response.text, response.text
+    assert send(node, "POST", path, {"remove": "visits_counter", "update": {"visits_register": "many"}}).status == 204
+    assert send(node, "GET", path).json()["value"] == {"visits_register": "many", "zip_register": "2"}
+
+
 def test_the_conflict_mode_of_a_bucket_with_keys_changes_only_by_force(node):
     key, props = "/buckets/carts/keys/ada", "/buckets/carts/props"
     for value in ("apples", "pears"):
         assert send(node, "PUT", key, value).status == 204
     for change in ({"allow_mult": False}, {"last_write_wins": True}, {"strict": "on"}):
         response = send(node, "PUT", props, {"props": change})
-        assert response.status == 400 and "has keys" in response.text, response.text
+        assert response.status == 400 and "has keys" in response.text and "--force" in response.text, response.text
     for assignment in ("conflicts=lww", "strict=on"):
         assert "--force" in node.gyre("bucket", "set", "carts", assignment, code=64).stderr
     assert send(node, "PUT", props, {"props": {"allow_mult": True, "r": 1}}).status == 204
