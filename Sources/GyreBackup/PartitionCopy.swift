@@ -81,7 +81,11 @@ final class PartitionCopy {
     /// Merges the source's hints and prepared records into the copy.
     func takeAdditions() async throws {
         precondition(self.isSettled, "the first owner would replace the additions")
-        try await self.source.forEachAddition(in: self.partition) { try self.merge($0) }
+        try await self.source.forEachAddition(in: self.partition) { entries in
+            // The prepared records of a transaction stay on disk for a moment after they have been merged.
+            try self.merge(
+                entries.filter { self.stored[$0.name]?.digest != RecordDigest(of: $0.record, name: $0.name).rawValue })
+        }
     }
 
     /// Passes the index to the writer, and returns the number of keys. `place` locates the earlier index, which is
