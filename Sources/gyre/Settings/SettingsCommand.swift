@@ -70,10 +70,6 @@ struct SettingsCommand: AsyncParsableCommand {
         @OptionGroup var cluster: ClusterOptions
 
         func validate() throws {
-            let names = try self.assignments.map { try SettingsCommand.item($0).name }
-            if let name = names.first(where: { name in names.count { $0 == name } > 1 }) {
-                throw ValidationError("the setting \(name.rawValue) is given more than once")
-            }
             do { try SettingsInForce.check(SettingsChange(self.assignments.map(SettingsCommand.item))) } catch let error
                 as ServerError
             {

@@ -23,7 +23,7 @@ def node(module_cluster):
         ("--timeout 1s bucket list --timeout 2s", "--timeout was given more than once"),
         ("settings --timeout 1s --timeout 2s", "--timeout was given more than once"),
         ("serve --check --data unused --name a --name b", "--name was given more than once"),
-        ("settings set slow=1s slow=2s", "slow is given more than once"),
+        ("settings set slow=1s slow=2s", "slow is specified more than once"),
         ("delete k --dry-run", "--dry-run has no effect"),
         ("status --interval 1s", "--interval has no effect"),
         ("top --once --interval 1s", "--interval has no effect"),
