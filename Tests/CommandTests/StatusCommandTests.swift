@@ -54,7 +54,7 @@ struct StatusCommandTests {
             #expect(text.split(separator: "\n").first?.split(separator: " ") == headings, "\(text)")
         }
         #expect(piped.split(separator: "\n").count == 6 && piped.contains("\ncluster ID "))
-        #expect(piped.contains("\nnote: with more than 1 node, Redis databases are not strict"))
+        #expect(piped.contains("\nstrict guarantee: "))
 
         let ill = try await check()
         #expect(ill.code == 1 && ill.out.hasPrefix("not healthy: ") && ill.out.contains("gyre-1"), "\(ill)")

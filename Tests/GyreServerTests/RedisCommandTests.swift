@@ -72,13 +72,14 @@ extension TestServer {
     /// Runs `body` against a node that serves Redis clients and needs another one for every read and write, which `body` can silence
     /// for some seconds. There is a value under `k`. With three `nodes` only writes need it.
     static func withSilentReplica(
-        limits: ShellLimits = ShellLimits(), inFlightMax: Int = 16_384, nodes: Int = 2,
+        limits: ShellLimits = ShellLimits(), inFlightMax: Int = 16_384, nodes: Int = 2, isRedisStrict: Bool? = nil,
         _ body: (TestServer, _ silence: (_ seconds: Double) -> Void) async throws -> Void
     ) async throws {
         func three(_ options: inout ServerOptions) {
             options.resp = PeerAddress(host: "127.0.0.1", port: 0)
             (options.replicas, options.reads, options.writes) = (3, 2, nodes)
             options.inFlightMax = inFlightMax
+            options.isRedisStrict = isRedisStrict
         }
         try await TestServer.with(limits: limits, three) { first in
             var others: [TestServer] = []

@@ -107,7 +107,8 @@ struct RedisLimitTests {
 
     @Test("is refused at once, and in its turn, what the node has no room for")
     func overload() async throws {
-        try await TestServer.withSilentReplica(inFlightMax: 500) { first, silence in
+        // Only in available mode is each pipelined `SET` a request of its own.
+        try await TestServer.withSilentReplica(inFlightMax: 500, isRedisStrict: false) { first, silence in
             let sockets = try (0..<3).map { _ in try RedisSocket(port: first.resp) }
             silence(1)
             for socket in sockets {

@@ -27,7 +27,7 @@ struct SheddingTests {
     }
 
     @Test func aTransactionOfWhichACommandWasRefusedIsNotDone() async throws {
-        try await TestServer.withSilentReplica(inFlightMax: 100) { first, silence in
+        try await TestServer.withSilentReplica(inFlightMax: 100, isRedisStrict: false) { first, silence in
             let socket = try RedisSocket(port: first.resp)
             silence(2)
             for index in 0..<110 { try socket.send("SET", "k\(index)", "v") }

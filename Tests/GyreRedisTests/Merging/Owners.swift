@@ -180,7 +180,9 @@ struct Owners {
         )
         let version = Version(
             dot: dot, time: put.time ?? HybridTime(wall: self.now, logical: 0),
-            expiry: put.timeToLiveMilliseconds.map { WallTime(milliseconds: self.now.milliseconds + $0) },
+            expiry: put.timeToLiveMilliseconds.flatMap {
+                $0 == PutRequest.forever ? nil : WallTime(milliseconds: self.now.milliseconds + $0)
+            },
             metadata: put.metadata, value: put.value)
         let held =
             RecordRules.merge(.absent, before.encoded, name: self.key, heals: false).write.map(StoredRecord.present)

@@ -180,10 +180,10 @@ def test_a_delete_of_a_missing_key_drops_a_failed_write(cluster):
     for node in nodes:
         assert not is_error(served(partial(node.client(), "INCR", "started")))
     keys = ["control", "redis", "transaction", "http", "cli"]
-    client = first.client()
+    writes = [partial(first.client(), "SET", key, "failed") for key in keys]
     for node in others:
         node.pause()
-    replies = client.pipeline([("SET", key, "failed") for key in keys])
+    replies = together(*writes)
     assert all(is_error(reply, "UNKNOWN") for reply in replies), replies
     # After a restart, every key counts as having an open promise until the first node is back.
     nodes.kill()

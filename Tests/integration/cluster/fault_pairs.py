@@ -59,7 +59,6 @@ class Plan:
         self.seed = seed
         self.pair = PAIRS[seed % len(PAIRS)]
         self.damage = random.Random(self.pair).sample(ALL_DAMAGES, len(ALL_DAMAGES))[seed // len(PAIRS) % len(ALL_DAMAGES)]
-        # Only a cluster of three nodes is strict by default.
         self.node_count = generator.choice([3, 3, 4, 5])
         self.order = generator.choice(["damage first", "damage last", "together"])
         self.delay_seconds = generator.random()
@@ -78,6 +77,8 @@ class Plan:
             # Damage to the same kind of file is the most likely to affect the same keys.
             alike = [damage for damage in ALL_DAMAGES if damage.kind == self.damage.kind]
             self.variant = generator.choice(generator.choice([alike, ALL_DAMAGES]))
+        # Available mode matters most where there are fallback nodes.
+        self.is_strict = self.node_count <= REPLICAS or generator.random() < 0.5
 
     def _choose_ring_change(self, generator):
         self.variant = generator.choice(["join", "leave"])
@@ -92,7 +93,7 @@ class Plan:
         variant = {DOWN_NODE: getattr(self.variant, "name", ""), FULL_DISK: f"{self.variant} MiB free"}.get(self.pair, self.variant)
         return (
             f"seed {self.seed}: {self.node_count} nodes, n{self.victim + 1} {self.damage}, {self.pair} n{self.other + 1} {variant}, "
-            f"{self.order}{', early scrub' if self.is_scrubbed_early else ''}"
+            f"{self.order}{', early scrub' if self.is_scrubbed_early else ''}{'' if self.is_strict else ', available mode'}"
         )
 
 
@@ -107,7 +108,7 @@ class Trial:
         self._cluster = cluster
         self._generator = random.Random(f"damage {plan.seed}")
         self._ledger = Ledger(self._report)
-        self._nodes = cluster(plan.node_count, start=False)
+        self._nodes = cluster(plan.node_count, start=False, strict_redis=None if plan.is_strict else "off")
         self._members = list(self._nodes)
         if plan.variant == "join":
             self._members.append(self._nodes.add(start=False, pace=SLOW_PACE))
@@ -123,7 +124,7 @@ class Trial:
 
     def run(self):
         self._prepare()
-        with Clients(self._ledger, self._nodes, self.plan.seed, is_strict=len(self._nodes) <= REPLICAS) as clients:
+        with Clients(self._ledger, self._nodes, self.plan.seed, is_strict=self.plan.is_strict) as clients:
             clients.wait_for_writes(20)
             self._cause_faults(clients)
             self._watch_overlap()

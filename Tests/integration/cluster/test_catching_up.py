@@ -35,7 +35,7 @@ def client_of(node, database):
 
 def start_with_backlog(cluster, databases, absent=2):
     """Returns five nodes, of which the last ones have just returned and missed all writes. Hints are delivered very slowly."""
-    nodes = cluster(5)
+    nodes = cluster(5, strict_redis="off")
     nodes[0].gyre("settings", "set", "pace=1%")
     for node in nodes[-absent:]:
         node.stop()

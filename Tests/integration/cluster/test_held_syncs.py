@@ -24,7 +24,9 @@ def disk():
 def hold_a_sync(cluster, disk, others):
     """Returns a node whose sync of `SET k held` and `others` more writes is held, the writing client, and another client."""
     control, descriptor = disk
-    (node,) = cluster(1, env=cluster.preload("held_sync") | {"TEST_DISK": descriptor}, pass_fds=[descriptor])
+    # In strict mode, the pipelined writes would be one transaction, and the reads would wait for its locks.
+    mode = "off" if others else None
+    (node,) = cluster(1, env=cluster.preload("held_sync") | {"TEST_DISK": descriptor}, pass_fds=[descriptor], strict_redis=mode)
     writer = node.client()
     reader = node.client()
     assert writer("SET", "k", "old") == "OK"

@@ -84,7 +84,7 @@ def test_sort_never_sees_part_of_a_transaction(nodes):
             assert len({*storer("LRANGE", "turns", 0, -1)}) == 1
 
     together(write, read, store)
-    writer("RPUSH", "ids", *range(17_000))
+    writer("RPUSH", "ids", *range(132_000))
     assert is_error(reader("SORT", "ids", "BY", "turn:*"), "TOOLARGE")
     assert reader("SORT", "ids", "LIMIT", 0, 1, "GET", "turn:*") == ["39"]
 

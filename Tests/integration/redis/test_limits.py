@@ -262,8 +262,7 @@ def test_transaction_with_too_large_replies_is_refused(node):
 
 def test_unread_replies_wait_without_a_refusal(node):
     node.client()("SET", "k", b"x" * 60_000)
-    for commands in (b"DBSIZE\r\n" + b"GET k\r\n" * 20_000, b"GET k\r\n" + b"PUBSUB NUMSUB\r\n" * 20_000):
-        assert b"OVERLOADED" not in talk(node, multi(commands), pause=1.5)[1]
+    assert b"OVERLOADED" not in talk(node, multi(b"GET k\r\n" + b"PUBSUB NUMSUB\r\n" * 20_000), pause=1.5)[1]
 
 
 def test_too_many_random_members_are_refused(node):

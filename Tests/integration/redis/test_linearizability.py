@@ -132,11 +132,12 @@ def test_clients_of_one_hot_key_get_no_error(three_nodes, is_long):
 def test_set_that_was_forwarded_to_a_paused_node_replaces_no_later_write(cluster):
     nodes = cluster(5)
     wait_until_strict(nodes)
-    client = nodes[0].client()
-    keys = [f"key{number}" for number in range(200)]
+    # The SETs of one pipeline would run as a transaction, which is not forwarded.
+    clients = {f"key{number}": nodes[0].client() for number in range(100)}
+    keys = list(clients)
 
     def set_all(value):
-        return client.pipeline([["SET", key, value] for key in keys])
+        return together(*(lambda key=key: clients[key]("SET", key, value) for key in keys))
 
     until(lambda: set(set_all("initial")) == {"OK"}, "the nodes accept writes")
     with nodes[4].paused():

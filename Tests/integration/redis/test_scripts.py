@@ -188,7 +188,7 @@ def test_only_one_script_creates_an_undeclared_key(nodes):
 def test_absent_undeclared_keys_count_towards_the_limit(nodes):
     script = """
         redis.call('set', KEYS[1], 1)
-        for page = 1, 164 do
+        for page = 1, 1311 do
             local keys = {}
             for i = 1, 100 do keys[i] = 'absent:' .. page .. ':' .. i end
             redis.call('exists', unpack(keys))

@@ -22,6 +22,7 @@ from stores import (
     grow_values,
     job,
     push_jobs,
+    read_databases_alone,
     serve,
     serve_without_peers,
     wait_for_ballots,
@@ -48,6 +49,8 @@ def test_first_version_store_has_every_value_sibling_tombstone_and_hint(cluster)
     recorded = json.loads((RECORDINGS / "store.json").read_text())
     data = extract("store", cluster.directory)
     node = serve_without_peers(cluster, data)
+    assert differences(recorded.pop("buckets"), node.json("bucket", "list", "--timeout=10s")) == []
+    read_databases_alone(node)
     assert differences(recorded, describe(node, [tuple(name.split("/", 1)) for name in recorded if "/" in name])) == []
     node.gyre("put", "--blind", "new", "value", "--timeout=10s")
     assert node.gyre("get", "--raw", "new", "--timeout=10s").stdout == "value"
