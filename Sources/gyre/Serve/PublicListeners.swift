@@ -2,6 +2,7 @@ import ArgumentParser
 import Glibc
 import GyreInquiries
 import GyreMembership
+import GyreMessages
 import GyreServer
 
 /// Keeps a node off the network until its operator has decided on authentication and TLS.
