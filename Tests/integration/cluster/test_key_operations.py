@@ -113,7 +113,8 @@ def test_a_node_whose_clock_is_behind_does_not_overwrite_what_was_modified_since
     assert nodes[0].http("PUT", path, "first").status == 204
     modified = parsedate_to_datetime(nodes[0].http("GET", path).headers["Last-Modified"])
     earlier = format_datetime(modified - timedelta(minutes=5), usegmt=True)
-    assert nodes[3].http("PUT", path, "second", {"If-Unmodified-Since": earlier}).status == 412
+    # The fixture has restarted two nodes, which grant no locks in this bucket for longer than the default timeout.
+    assert nodes[3].http("PUT", f"{path}?timeout=30000", "second", {"If-Unmodified-Since": earlier}).status == 412
 
 
 def test_concurrent_operations_all_count_once(nodes):
