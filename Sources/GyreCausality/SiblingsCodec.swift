@@ -175,10 +175,10 @@ extension Siblings {
     }
 
     /// Checks, without allocating, that `incoming` is a well-formed record with one version, and that merging it into
-    /// `stored` is certain to yield exactly `incoming`. Returns its header if so, and nil if a merge must decide.
+    /// `stored` is certain to yield exactly `incoming`. Returns that version if so, and nil if a merge must decide.
     ///
     /// The new context must cover the stored one, and the stored context must not cover the new version.
-    package static func summary(of incoming: ByteBuffer, ifItReplaces stored: ByteBuffer) -> SiblingsSummary? {
+    package static func version(of incoming: ByteBuffer, ifItReplaces stored: ByteBuffer) -> Version? {
         guard self.ballotsAllow(incoming, toReplace: stored) else { return nil }
         var reader = ByteReader(incoming)
         do throws(DecodeError) {
@@ -188,7 +188,7 @@ extension Siblings {
             else { return nil }
             let version = try Version(dot: dot, decodingContent: &reader)
             try reader.requireEnd()
-            return version.journal == nil && (version.expiry != nil) == summary.hasExpiry ? summary : nil
+            return version.journal == nil && (version.expiry != nil) == summary.hasExpiry ? version : nil
         } catch {
             return nil
         }
@@ -275,61 +275,60 @@ extension Siblings {
     /// The latest timestamp in an encoded record, or nil for a tombstone or a malformed record. Does not allocate for a
     /// single version.
     package static func latestTime(of buffer: ByteBuffer) -> HybridTime? {
-        var rest = ByteReader(buffer)
-        guard let summary = try? self.readSummary(from: &rest), VersionVector.skip(in: &rest) else { return nil }
         var latest: HybridTime?
-        for place in 0..<summary.versionCount {
-            guard (try? rest.readVarint()) != nil, (try? rest.readVarint()) != nil else { return nil }
-            var content = rest
-            guard let time = try? content.readFixed(as: UInt64.self) else { return nil }
+        let isValid = self.allContents(of: buffer) { content in
+            guard let time = try? content.readFixed(as: UInt64.self) else { return false }
             latest = max(latest ?? .zero, HybridTime(rawValue: time))
-            if place + 1 < summary.versionCount, Version.value(inContent: &rest) == nil { return nil }
+            return true
         }
-        return latest
+        return isValid ? latest : nil
     }
 
     /// A time by which all fields of the hash in an encoded record have expired. Nil for any other record, and if the key
     /// itself expires by then. Does not allocate for a single version.
     package static func fieldsEnd(of buffer: ByteBuffer) -> UInt64? {
-        var rest = ByteReader(buffer)
-        guard let summary = try? self.readSummary(from: &rest), VersionVector.skip(in: &rest) else { return nil }
         var last: UInt64?
-        for place in 0..<summary.versionCount {
-            guard (try? rest.readVarint()) != nil, (try? rest.readVarint()) != nil else { return nil }
-            var content = rest
-            guard (try? content.readFixed(as: UInt64.self)) != nil, let flags = try? content.readFixed(as: UInt8.self),
-                flags & Format.metadata != 0
-            else { return nil }
-            let expiry: UInt64? = flags & Format.expiry == 0 ? UInt64.max : try? content.readVarint()
-            guard let expiry, let metadata = try? VersionMetadata(decoding: &content) else { return nil }
-            if !metadata.isEnding {
-                guard let end = metadata.fieldsEnd, end < expiry else { return nil }
-                last = max(last ?? 0, end)
-            }
-            if place + 1 < summary.versionCount, Version.value(inContent: &rest) == nil { return nil }
+        let allEnd = self.allContents(of: buffer) { content in
+            guard let (flags, expiry) = try? Version.readExpiry(from: &content), flags & Format.metadata != 0,
+                let metadata = try? VersionMetadata(decoding: &content)
+            else { return false }
+            if metadata.isEnding { return true }
+            guard let end = metadata.fieldsEnd, end < expiry ?? .max else { return false }
+            last = max(last ?? 0, end)
+            return true
         }
-        return last
+        return allEnd ? last : nil
     }
 
     /// The earliest expiry in an encoded record, or nil if it has none or is malformed. Does not allocate for a single
     /// version.
     package static func earliestExpiry(of buffer: ByteBuffer) -> WallTime? {
-        var rest = ByteReader(buffer)
-        guard let summary = try? self.readSummary(from: &rest), summary.hasExpiry, VersionVector.skip(in: &rest)
-        else { return nil }
         var earliest: UInt64?
-        for place in 0..<summary.versionCount {
-            guard (try? rest.readVarint()) != nil, (try? rest.readVarint()) != nil else { return nil }
-            var content = rest
-            guard (try? content.readFixed(as: UInt64.self)) != nil, let flags = try? content.readFixed(as: UInt8.self)
-            else { return nil }
-            if flags & Format.expiry != 0 {
-                guard let expiry = try? content.readVarint() else { return nil }
-                earliest = min(earliest ?? .max, expiry)
-            }
-            if place + 1 < summary.versionCount, Version.value(inContent: &rest) == nil { return nil }
+        let isValid = self.allContents(of: buffer, ifExpiring: true) { content in
+            guard let (_, expiry) = try? Version.readExpiry(from: &content) else { return false }
+            if let expiry { earliest = min(earliest ?? .max, expiry) }
+            return true
         }
-        return earliest.map { WallTime(milliseconds: $0) }
+        return isValid ? earliest.map { WallTime(milliseconds: $0) } : nil
+    }
+
+    /// Whether `test` accepts what follows the dot of each version. False for a malformed record and, with `ifExpiring`,
+    /// for a record without an expiry.
+    @inline(__always)
+    private static func allContents(of buffer: ByteBuffer, ifExpiring: Bool = false, _ test: (inout ByteReader) -> Bool)
+        -> Bool
+    {
+        var rest = ByteReader(buffer)
+        guard let summary = try? self.readSummary(from: &rest), summary.hasExpiry || !ifExpiring,
+            VersionVector.skip(in: &rest)
+        else { return false }
+        for place in 0..<summary.versionCount {
+            guard (try? rest.readVarint()) != nil, (try? rest.readVarint()) != nil else { return false }
+            var content = rest
+            guard test(&content) else { return false }
+            if place + 1 < summary.versionCount, Version.value(inContent: &rest) == nil { return false }
+        }
+        return true
     }
 
     private static func readSummary(from buffer: inout ByteReader) throws(DecodeError) -> SiblingsSummary {
@@ -402,12 +401,19 @@ extension Version {
         self.init(dot: dot, time: time, expiry: expiry, metadata: metadata, value: value)
     }
 
+    /// Reads what `encodeContent` wrote before the metadata, and skips the time.
+    @inline(__always)
+    fileprivate static func readExpiry(from buffer: inout ByteReader) throws(DecodeError) -> (
+        flags: UInt8, expiry: UInt64?
+    ) {
+        _ = try buffer.readFixed(as: UInt64.self)
+        let flags = try buffer.readFixed(as: UInt8.self)
+        return (flags, flags & Format.expiry == 0 ? nil : try buffer.readVarint())
+    }
+
     /// Extracts the value from what `encodeContent` wrote, skipping most other fields. Nil for malformed input.
     static func value(inContent buffer: inout ByteReader) -> (value: ByteBuffer, isCollection: Bool)? {
-        guard (try? buffer.readFixed(as: UInt64.self)) != nil, let flags = try? buffer.readFixed(as: UInt8.self) else {
-            return nil
-        }
-        if flags & Format.expiry != 0, (try? buffer.readVarint()) == nil { return nil }
+        guard let (flags, _) = try? self.readExpiry(from: &buffer) else { return nil }
         var isCollection = false
         if flags & Format.metadata != 0 {
             guard let metadata = try? VersionMetadata(decoding: &buffer) else { return nil }

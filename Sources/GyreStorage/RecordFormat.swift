@@ -23,13 +23,25 @@ package struct ObjectRecord: Sendable {
     package let versionCount: Int
     /// Whether any version has an expiry.
     package let hasExpiry: Bool
+    /// False if the record is known not to be a hash in which all fields expire. This saves each write a scan of `body`.
+    package let mayHaveFieldsEnd: Bool
 
     /// The caller must ensure that the other arguments match `body`.
-    package init(body: ByteBuffer, digest: RecordDigest, versionCount: Int, hasExpiry: Bool) {
+    package init(
+        body: ByteBuffer, digest: RecordDigest, versionCount: Int, hasExpiry: Bool, mayHaveFieldsEnd: Bool = true
+    ) {
         self.body = body
         self.digest = digest
         self.versionCount = versionCount
         self.hasExpiry = hasExpiry
+        self.mayHaveFieldsEnd = mayHaveFieldsEnd
+    }
+
+    /// The record whose only version is `version`.
+    init(body: ByteBuffer, digest: RecordDigest, of version: borrowing Version) {
+        self.init(
+            body: body, digest: digest, versionCount: 1, hasExpiry: version.expiry != nil,
+            mayHaveFieldsEnd: version.metadata.hasFieldsEnd)
     }
 
     /// Whether the record counts as a key rather than as a tombstone.

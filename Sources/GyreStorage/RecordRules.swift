@@ -51,8 +51,7 @@ package enum RecordRules {
             !(isDated && byRules), case .present(let old) = stored,
             let (body, context) = Siblings.replacing(old.body, by: version, seen: seen, proposal: proposal)
         else { return self.updateDecoded(stored, update, name: name) }
-        let record = ObjectRecord(
-            body: body, digest: RecordDigest(of: body, name: name), versionCount: 1, hasExpiry: version.expiry != nil)
+        let record = ObjectRecord(body: body, digest: RecordDigest(of: body, name: name), of: version)
         return RecordDecision(
             .updated(body, record.digest, context: context, change: RecordChange(stored, after: record)), write: record)
     }
@@ -256,9 +255,8 @@ package enum RecordRules {
         }
         if case .corrupt = stored, !heals { return RecordDecision(.refused(.corrupt)) }
         // The usual case: the incoming record supersedes the stored one, so neither is decoded.
-        if case .present(let old) = stored, let summary = Siblings.summary(of: incoming, ifItReplaces: old.body) {
-            let record = ObjectRecord(
-                body: incoming, digest: digest, versionCount: summary.versionCount, hasExpiry: summary.hasExpiry)
+        if case .present(let old) = stored, let version = Siblings.version(of: incoming, ifItReplaces: old.body) {
+            let record = ObjectRecord(body: incoming, digest: digest, of: version)
             return RecordDecision(
                 .merged(digest, clash: false, change: RecordChange(stored, after: record)), write: record)
         }
@@ -358,6 +356,7 @@ package enum RecordRules {
     private static func record(of siblings: Siblings, as body: ByteBuffer, _ digest: RecordDigest) -> ObjectRecord {
         ObjectRecord(
             body: body, digest: digest, versionCount: siblings.versions.count,
-            hasExpiry: siblings.versions.contains { $0.expiry != nil })
+            hasExpiry: siblings.versions.contains { $0.expiry != nil },
+            mayHaveFieldsEnd: siblings.versions.contains { $0.metadata.hasFieldsEnd })
     }
 }

@@ -96,7 +96,7 @@ struct BallotMergeTests {
     func theShortcutOfAMergeEqualsTheGeneralPath(seed: UInt64, isPlain: Bool) throws {
         var taken = 0
         try self.forEachTriple(seed: seed, retires: true, isPlain: isPlain) { held, incoming, _ in
-            guard Siblings.summary(of: incoming.encoded, ifItReplaces: held.encoded) != nil else { return }
+            guard Siblings.version(of: incoming.encoded, ifItReplaces: held.encoded) != nil else { return }
             if !held.ballots.isEmpty { taken += 1 }
             #expect(held.merged(incoming) == incoming)
         }
@@ -111,17 +111,17 @@ struct BallotMergeTests {
         try self.forEachTriple(seed: seed, retires: true, isPlain: true) { held, incoming, _ in
             let stored = held.encoded
             let original = Array(incoming.encoded.readableBytesView)
-            guard Siblings.summary(of: incoming.encoded, ifItReplaces: stored) != nil else { return }
-            #expect(Siblings.summary(of: ByteBuffer(bytes: original + [0]), ifItReplaces: stored) == nil)
+            guard Siblings.version(of: incoming.encoded, ifItReplaces: stored) != nil else { return }
+            #expect(Siblings.version(of: ByteBuffer(bytes: original + [0]), ifItReplaces: stored) == nil)
             for index in original.indices {
-                #expect(Siblings.summary(of: ByteBuffer(bytes: original[..<index]), ifItReplaces: stored) == nil)
+                #expect(Siblings.version(of: ByteBuffer(bytes: original[..<index]), ifItReplaces: stored) == nil)
                 var bytes = original
                 bytes[index] = random.chance(1, in: 4) ? 0 : bytes[index] ^ (1 << UInt8(random.below(8)))
                 let changed = ByteBuffer(bytes: bytes)
-                guard let summary = Siblings.summary(of: changed, ifItReplaces: stored) else { continue }
+                guard let version = Siblings.version(of: changed, ifItReplaces: stored) else { continue }
                 let decoded = try Siblings(encoded: changed)
                 #expect(held.merged(decoded) == decoded)
-                #expect(summary.hasExpiry == (decoded.versions[0].expiry != nil))
+                #expect([version] == decoded.versions)
                 accepted += 1
             }
         }
