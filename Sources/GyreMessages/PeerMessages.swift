@@ -73,6 +73,10 @@ package enum PeerMessage: Hashable, Sendable {
     /// The answer to `fetch`. `promised` is the highest ballot under which another request may have written the key
     /// without this replica.
     case fetched(tag: UInt64, FetchOutcome, promised: WriteBallot = .zero)
+    /// Read the digests of up to `digestsMax` objects from memory, all at one moment.
+    case fetchDigests(tag: UInt64, names: [ObjectName])
+    /// The answer to `fetchDigests`, which may cover only the first names. An absent object has the digest 0.
+    case digests(tag: UInt64, [UInt64])
     /// Coordinate this client operation; it is not forwarded again.
     case forward(tag: UInt64, timeoutMilliseconds: UInt32, ClientRequest)
     /// The answer to `forward`.
@@ -130,6 +134,9 @@ package enum PeerMessage: Hashable, Sendable {
     /// A message with this many bytes of records or values is *long*. It travels over a connection of its own, so it may
     /// overtake earlier messages (docs/internals/wire.md#long-frames).
     package static let longBytes = 4 << 20
+
+    /// The maximum number of names in `fetchDigests`.
+    package static let digestsMax = 1_024
 
     /// The tag of this message if it can be wrapped in `traced`, or else nil. Only the requests that replicate, fetch
     /// or forward a client operation can be traced.

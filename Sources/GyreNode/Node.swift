@@ -50,6 +50,7 @@ package struct Node: ~Copyable {
     var authors: AuthorState
     var puts: SlotTable<PutOperation>
     var gets: SlotTable<GetOperation>
+    var readRounds: SlotTable<ReadRound>
     /// The keys of gets that ended before the local disk answered, by the get's tag.
     var lateReads: [UInt64: ObjectName] = [:]
     var forwards: SlotTable<ForwardOperation>
@@ -167,6 +168,7 @@ package struct Node: ~Copyable {
         self.tombstones = TombstoneCollector(incarnation: incarnation)
         self.puts = SlotTable(kind: .put, incarnation: incarnation)
         self.gets = SlotTable(kind: .get, incarnation: incarnation)
+        self.readRounds = SlotTable(kind: .get, incarnation: ~incarnation)
         self.forwards = SlotTable(kind: .forward, incarnation: incarnation)
         self.lists = SlotTable(kind: .list, incarnation: incarnation)
         self.explains = SlotTable(kind: .explain, incarnation: incarnation)
@@ -274,6 +276,7 @@ package struct Node: ~Copyable {
             self.traces.incoming = trace
             self.receive(request, .client(address), timeout: timeout)
             self.traces.incoming = nil
+        case .readRound(let gets): self.beginRound(gets)
         case .release(let id): self.release(id)
         case .renew(let id): self.renew(id)
         case .transaction(let address, let request): self.onTransactionRequest(request, .client(address))

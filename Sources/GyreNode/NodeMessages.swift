@@ -16,12 +16,25 @@ package struct ReplyAddress: Hashable, Sendable {
     }
 }
 
+/// A plain get that is part of `NodeInput.readRound`.
+package struct RoundGet: Sendable {
+    let address: ReplyAddress
+    let name: ObjectName
+
+    package init(_ name: ObjectName, for address: ReplyAddress) {
+        self.address = address
+        self.name = name
+    }
+}
+
 /// An input to the node's state machine.
 package enum NodeInput: Sendable {
     /// A client request. `timeout` is the time remaining until its deadline.
     case client(ReplyAddress, ClientRequest, timeout: TimeSpan)
     /// A traced client request. The messages that it causes carry the trace context to other nodes.
     indirect case tracedClient(ReplyAddress, ClientRequest, timeout: TimeSpan, TraceContext)
+    /// Gets of strict keys that take effect at one moment. Each is answered, with `conflict` if it could not take part.
+    case readRound([RoundGet])
     /// Releases the lock that a locking get acquired.
     case release(RequestID)
     /// Extends the lock that a locking get acquired. It must be sent several times per `NodeOptions.lockLease`.

@@ -42,6 +42,10 @@ package protocol RedisHost: Store {
     /// Returns a failure if some partition has too few reachable owners to list `bucket`, and otherwise nil.
     func failure(toList bucket: ByteBuffer) -> Failure?
 
+    /// Reads strict keys as of one moment. `each` is called once for each name, with its position. A key that cannot be
+    /// read at once gets a failure.
+    func readRound(_ names: [ObjectName], each: @escaping (Int, ClientResponse) -> Void)
+
     /// Calls `body` after `span`. The returned closure cancels the call.
     @discardableResult
     func schedule(after span: TimeSpan, _ body: @escaping () -> Void) -> () -> Void

@@ -109,7 +109,7 @@ extension LockOperation {
 
 extension ReadOptions {
     /// Whether the reader may learn from this record that a value or a hash field has expired.
-    fileprivate func reportsExpiry(in record: ByteBuffer, at now: WallTime) -> Bool {
+    func reportsExpiry(in record: ByteBuffer, at now: WallTime) -> Bool {
         guard !self.isRaw, let versions = try? Siblings(encoded: record).versions else { return false }
         return versions.contains { version in
             guard !version.metadata.isEnding else { return false }

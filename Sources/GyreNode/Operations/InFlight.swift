@@ -10,7 +10,7 @@ import GyreStorage
 enum OperationKind: UInt64, CaseIterable {
     /// A write that this node coordinates.
     case put = 1
-    /// A read that this node coordinates.
+    /// A read that this node coordinates, or a `ReadRound`.
     case get
     /// A request that was passed to another node.
     case forward
@@ -63,7 +63,7 @@ extension Node {
     func isInFlight(_ tag: UInt64) -> Bool {
         switch OperationKind(tag: tag) {
         case .put: self.puts.index(of: tag) != nil
-        case .get: self.gets.index(of: tag) != nil
+        case .get: self.gets.index(of: tag) != nil || self.readRounds.index(of: tag) != nil
         case .forward: self.forwards.index(of: tag) != nil
         case .diskWork: self.diskWork.index(of: tag) != nil
         case .heal: self.heals.index(of: tag) != nil
@@ -109,7 +109,7 @@ extension Node {
         switch kind {
         // A write whose client was answered counts only until the local disk has stored it.
         case .put: self.puts.count - self.writes.answered + self.writes.silent
-        case .get: self.gets.count
+        case .get: self.gets.count + self.readRounds.count
         case .forward: self.forwards.count + self.forwarding.delayedCount
         case .diskWork: self.diskWork.count
         case .heal: self.heals.count
@@ -131,7 +131,7 @@ extension Node {
     private func hasWaitingClients(for kind: OperationKind) -> Bool {
         switch kind {
         case .put: self.puts.count > self.writes.answered
-        case .get: self.gets.count > 0
+        case .get: self.gets.count + self.readRounds.count > 0
         case .forward: self.forwards.count + self.forwarding.delayedCount > 0
         case .list: self.lists.count > 0
         case .lock: self.locks.count > 0 || self.ballots.sets.count > 0
@@ -159,7 +159,8 @@ extension Node {
     private func tagsHoldingRecords(of kind: OperationKind) -> [UInt64] {
         switch kind {
         case .put: return self.puts.tags
-        case .get: return self.gets.tags
+        // A round writes nothing back, but relies on an absent key not having been written and collected meanwhile.
+        case .get: return self.gets.tags + self.readRounds.tags
         case .diskWork: return self.diskWork.tags
         case .heal: return self.heals.tags
         case .delivery: return self.handoff.deliveryTags
@@ -203,7 +204,9 @@ extension Node {
         let generation = self.ringChange.generation
         switch kind {
         case .put: return self.puts.contains { $0.generation < generation }
-        case .get: return self.gets.contains { $0.generation < generation }
+        case .get:
+            return self.gets.contains { $0.generation < generation }
+                || self.readRounds.contains { $0.generation < generation }
         case .delivery: return self.handoff.usesRing(before: generation)
         // The lock of a transaction's read is skipped here, because the `.transaction` case accounts for it.
         case .lock:
@@ -275,7 +278,9 @@ extension Node {
         for kind in OperationKind.expiryOrder {
             switch kind {
             case .put: self.expirePuts()
-            case .get: self.expireGets()
+            case .get:
+                self.expireGets()
+                self.expireRounds()
             case .forward: self.expireForwards()
             case .lock: self.expireLocks()
             case .heal: self.expireHeals()
@@ -298,7 +303,9 @@ extension Node {
         for kind in OperationKind.failureOrder {
             switch kind {
             case .put: self.failPuts(at: node)
-            case .get: self.failGets(at: node)
+            case .get:
+                self.failGets(at: node)
+                self.failRounds { $0.partner == node }
             case .list: self.failLists(at: node)
             case .clear: self.failClears(at: node)
             case .transaction: self.failTransactions(at: node)

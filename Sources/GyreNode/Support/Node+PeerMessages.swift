@@ -47,6 +47,8 @@ extension Node {
             self.onForwarded(from: node, tag, response)
         case .hint(let tag, let target, let name, let record):
             self.onHint(from: node, tag, for: target, name, record)
+        case .fetchDigests(let tag, let names): self.onFetchDigests(from: node, tag, names)
+        case .digests(let tag, let digests): self.onDigests(from: node, tag, digests)
         case .fetchHint(let tag, let target, let name, let whole):
             self.onFetchHint(from: node, tag, for: target, name, whole: whole)
         case .exchange(let tag, let step, let partition, let question):

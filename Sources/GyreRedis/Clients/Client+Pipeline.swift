@@ -122,13 +122,13 @@ extension Client {
 
     /// Starts a command or makes it wait.
     func schedule(_ command: PendingCommand, _ start: PendingCommand.Start) {
-        if let delayed = self.delayedWrite {
-            // Keep the delayed write waiting only if this command or another one may share its transaction.
-            let needsOwnCommit = command.access.isWrite && command.access.follows(delayed.access)
-            if delayed.followers.isEmpty, !needsOwnCommit { self.releaseDelayedWrite() }
-        } else if self.hasMoreInput, self.pipeline.count == 1, command.mayLeadGroup {
+        if let delayed = self.delayedLeader {
+            // Keep the delayed command waiting only if this command or another one may join its group.
+            let mayJoin = command.access.isWrite == delayed.access.isWrite && command.access.follows(delayed.access)
+            if delayed.followers.isEmpty, !mayJoin { self.releaseDelayedLeader() }
+        } else if self.hasMoreInput, self.pipeline.count == 1, command.mayLeadGroup(start) {
             command.start = start
-            self.delayedWrite = command
+            self.delayedLeader = command
             return
         }
         guard let blocker = self.pipeline.blocker(of: command) else { return self.start(command, start) }
@@ -139,11 +139,11 @@ extension Client {
     /// Called when the connection has run all received commands, or may not run any more for now.
     package func endInput() {
         self.hasMoreInput = false
-        self.releaseDelayedWrite()
+        self.releaseDelayedLeader()
     }
 
-    private func releaseDelayedWrite() {
-        if let delayed = self.delayedWrite.take() { self.resume(delayed) }
+    private func releaseDelayedLeader() {
+        if let delayed = self.delayedLeader.take() { self.resume(delayed) }
     }
 
     private func start(_ command: PendingCommand, _ start: PendingCommand.Start) {

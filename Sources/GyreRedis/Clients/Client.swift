@@ -54,8 +54,8 @@ package final class Client {
     var isInExec = false
     /// Whether the connection has more input, and will call `endInput` once it has run the commands in it.
     package var hasMoreInput = false
-    /// The first write of a pipeline, while it waits for the commands that may share its transaction.
-    var delayedWrite: PendingCommand?
+    /// The first command of a pipeline, while it waits for the commands that may join its group.
+    var delayedLeader: PendingCommand?
     /// The number of unfinished commands that run even if the client disconnects.
     package internal(set) var outliving = 0 { didSet { self.service.outliving += self.outliving - oldValue } }
     /// The state of a blocking command such as `BLPOP`.
@@ -346,7 +346,7 @@ package final class Client {
     /// Discards the commands whose replies have not been sent.
     package func dropPending() {
         self.pipeline.removeAll()
-        self.delayedWrite = nil
+        self.delayedLeader = nil
         (self.expectedValues, self.bufferedBytes, self.outliving) = (0, 0, 0)
     }
 }

@@ -120,6 +120,8 @@ final class PendingCommand {
     var joinable: Joinable?
     /// The number of failed `PipelineGroup`s of which the command was a member.
     var failedGroups: UInt8 = 0
+    /// Whether a read round has failed to serve the command.
+    var hasMissedRound = false
     /// Whether this is a write that had to wait for another command.
     var isDelayedWrite = false
     /// The commands that wait for this one to finish.
@@ -137,8 +139,11 @@ final class PendingCommand {
     /// writes. Some clients send writes and close the connection without reading the replies.
     var outlivesClient: Bool { self.access.mode == .publish || self.isDelayedWrite }
 
-    /// Whether this is a write that benefits from sharing a transaction with the following writes.
-    var mayLeadGroup: Bool { self.access.isWrite && !self.access.isPlainSet }
+    /// Whether the command, which starts with `start`, benefits from running together with the following ones.
+    func mayLeadGroup(_ start: Start) -> Bool {
+        if case .plain = start, self.access.isStrict { return true }
+        return self.access.isWrite && !self.access.isPlainSet
+    }
 
     init(
         _ access: KeyAccess, _ operation: OperationKind, bytes: Int, version: ProtocolVersion? = nil, of client: Client

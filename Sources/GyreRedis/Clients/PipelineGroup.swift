@@ -19,7 +19,8 @@ struct Joinable {
 
 /// Waiting commands of one connection that run as one transaction. This keeps their order and needs only one commit.
 ///
-/// A group that begins with a read has only reads. They take no locks, and are confirmed as one snapshot.
+/// A group that begins with a read has only reads. They take no locks, and are confirmed as one snapshot. Plain `GET`s
+/// first try a read round, which needs only one request.
 struct PipelineGroup {
     struct Member {
         let command: PendingCommand
@@ -99,6 +100,19 @@ struct PipelineGroup {
         }
     }
 
+    /// The keys for a read round. Nil unless all commands are plain `GET`s that may run and have not missed a round.
+    var roundNames: [ObjectName]? {
+        guard self.isReadOnly else { return nil }
+        var names: [ObjectName] = []
+        names.reserveCapacity(self.members.count)
+        for member in self.members {
+            guard case .plain(.get(let get), _, _) = member.start, !member.command.hasMissedRound else { return nil }
+            guard member.command.call?.refusal == nil else { return nil }
+            names.append(get.name)
+        }
+        return names
+    }
+
     /// All commands as one batch.
     func batch(_ service: RedisService) -> Batch {
         let calls = self.members.flatMap(\.joinable.calls)
@@ -133,7 +147,6 @@ extension Client {
         guard leader.joinable != nil, leader.access.isWrite || leader.access.isStrict else { return false }
         let group = PipelineGroup(leader: leader, in: self.pipeline)
         guard group.isWorthwhile else { return false }
-        let batch = group.batch(self.service)
         let beganAt = self.service.host.instant
         for member in group.members {
             let command = member.command
@@ -144,12 +157,35 @@ extension Client {
             if command.access.isStrict { access.makeStrict() }
             if command.access.isWrite { self.pipeline.touch(command, access) }
         }
+        if let names = group.roundNames {
+            self.beginRound(of: group, names)
+            return true
+        }
+        let batch = group.batch(self.service)
         batch.run { result in
             batch.noteWrites(in: &self.written)
             let replies = self.replies(of: group, result, took: self.service.host.instant.since(beganAt))
             self.end(group, replies: replies)
         }
         return true
+    }
+
+    /// Runs a group of `GET`s as a read round. From the first one that it does not serve, they form a new group.
+    private func beginRound(of group: PipelineGroup, _ names: [ObjectName]) {
+        let host = self.service.host
+        var replies = [Reply?](repeating: nil, count: names.count)
+        var waiting = names.count
+        host.readRound(names) { place, response in
+            switch host.bounded(response) {
+            case .found, .notFound: replies[place] = Reply(plain: response)
+            default: break
+            }
+            waiting -= 1
+            guard waiting == 0 else { return }
+            let served = replies.prefix { $0 != nil }.compactMap { $0 }
+            for member in group.members.dropFirst(served.count) { member.command.hasMissedRound = true }
+            self.end(group, replies: served)
+        }
     }
 
     /// Returns the replies of the finished commands, which are a prefix of the group.

@@ -33,6 +33,15 @@ final class CallbackCaller {
         }
     }
 
+    /// Sends a `NodeInput.readRound` to the node. `each` is called once for each name, with its position.
+    func readRound(_ names: [ObjectName], each: @escaping (Int, ClientResponse) -> Void) {
+        let gets = names.indices.map { place in
+            let request = self.waiting.insert(Callback { each(place, $0) })
+            return RoundGet(names[place], for: ReplyAddress(connection: self.id, request: request))
+        }
+        self.shell.deliver(.readRound(gets))
+    }
+
     /// Sends a transaction request to the node. `then` is called once.
     func ask(_ request: TransactionRequest, then: @escaping (ClientResponse) -> Void) {
         let address = ReplyAddress(connection: self.id, request: self.waiting.insert(Callback(run: then)))

@@ -73,7 +73,7 @@ enum PeerKind: Int, CaseIterable {
         switch message {
         case .membership, .buckets, .access, .clocks, .clockProbe: .gossip
         case .replicate, .replicated, .fetch, .fetched, .forward, .forwarded, .hint, .fetchHint, .lock, .fetchTail,
-            .behind, .transaction:
+            .behind, .transaction, .fetchDigests, .digests:
             .data
         case .exchange, .exchanged: .exchange
         case .traced(_, let question): PeerKind.of(question)

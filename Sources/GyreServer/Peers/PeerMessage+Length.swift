@@ -21,7 +21,7 @@ extension PeerMessage {
     var isShort: Bool {
         switch self {
         case .replicate, .hint, .forward, .forwarded, .fetched, .transaction, .replicated, .fetch, .fetchTail,
-            .fetchHint, .behind, .lock, .membership, .cut:
+            .fetchHint, .behind, .lock, .membership, .cut, .fetchDigests, .digests:
             self.recordBytes < WaitingValues.bytesLeast
         case .traced(_, let message): message.isShort
         default: false

@@ -46,6 +46,10 @@ extension NodeShell: RedisHost {
         self.calls.ask(request) { then(.of($0)) }
     }
 
+    func readRound(_ names: [ObjectName], each: @escaping (Int, ClientResponse) -> Void) {
+        self.calls.readRound(names, each: each)
+    }
+
     func countNotAtomic() { self.deliver(.notAtomic) }
 
     func mayHaveKeys(in bucket: ByteBuffer) -> Bool { self.withNode { $0.mayHaveKeys(in: bucket) } }

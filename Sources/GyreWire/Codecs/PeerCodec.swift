@@ -39,6 +39,8 @@ import NIOCore
 /// - 0x40 strictness: the `strict-redis` setting and the switch of buckets to strict keys
 /// - 0x41 cut: u64 attempt, cut message
 /// - 0x42 clockProbe: u64 tag, clock probe
+/// - 0x44 fetchDigests: u64 tag, varint count, names
+/// - 0x45 digests: u64 tag, varint count, u64 digests
 ///
 /// Some of these need an explanation:
 ///
@@ -62,6 +64,8 @@ extension PeerMessage {
         case .fetchTail: .fetchTail
         case .behind: .behind
         case .fetched: .fetched
+        case .fetchDigests: .fetchDigests
+        case .digests: .digests
         case .forward: .forward
         case .forwarded: .forwarded
         case .membership: .membership
@@ -108,6 +112,12 @@ extension PeerMessage {
             mark.encode(into: &buffer)
         case .behind(_, let mark): mark.encode(into: &buffer)
         case .fetched(_, let outcome, let promised): outcome.encode(promised: promised, into: &buffer)
+        case .fetchDigests(_, let names):
+            buffer.writeVarint(UInt64(names.count))
+            for name in names { name.encode(into: &buffer) }
+        case .digests(_, let digests):
+            buffer.writeVarint(UInt64(digests.count))
+            for digest in digests { buffer.writeInteger(digest) }
         case .forward(_, let timeoutMilliseconds, let request):
             buffer.writeInteger(timeoutMilliseconds)
             try request.encode(into: &buffer)
@@ -167,7 +177,8 @@ extension PeerMessage {
             .behind(let tag, _), .fetched(let tag, _, _), .forward(let tag, _, _), .forwarded(let tag, _),
             .hint(let tag, _, _, _), .fetchHint(let tag, _, _, _), .exchange(let tag, _, _, _),
             .exchanged(let tag, _, _), .inspect(let tag, _), .inspected(let tag, _), .list(let tag, _),
-            .listed(let tag, _), .cut(let tag, _), .clockProbe(let tag, _):
+            .listed(let tag, _), .cut(let tag, _), .clockProbe(let tag, _), .fetchDigests(let tag, _),
+            .digests(let tag, _):
             tag
         case .membership, .repair, .buckets, .access, .ring, .published, .lock, .tombstones, .clocks, .traced,
             .transaction, .region, .strictness:
@@ -238,6 +249,9 @@ extension PeerMessage {
         case .behind: return .behind(tag: tag, try JournalMark(decoding: &buffer))
         case .fetched:
             return try .fetched(tag: tag, FetchOutcome(decoding: &buffer), promised: .decodeLast(from: &buffer))
+        case .fetchDigests: return .fetchDigests(tag: tag, names: try Self.round(&buffer, ObjectName.init(decoding:)))
+        case .digests:
+            return .digests(tag: tag, try Self.round(&buffer) { reader throws(DecodeError) in try reader.readFixed() })
         case .forward:
             let timeout = try buffer.readFixed(as: UInt32.self)
             return .forward(
@@ -270,6 +284,15 @@ extension PeerMessage {
             .lock, .clocks, .tombstones, .access, .published, .transaction, .region, .strictness, .batch:
             throw .invalid(field: "peer message")
         }
+    }
+
+    /// Reads the list of `fetchDigests` or `digests`.
+    private static func round<Item>(_ buffer: inout ByteReader, _ read: (inout ByteReader) throws(DecodeError) -> Item)
+        throws(DecodeError) -> [Item]
+    {
+        let count = try buffer.readVarint()
+        guard count <= Self.digestsMax else { throw .tooMany(count: count, countMax: UInt64(Self.digestsMax)) }
+        return try (0..<count).map { _ throws(DecodeError) in try read(&buffer) }
     }
 }
 

@@ -76,6 +76,10 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case clockProbe = 0x42
     /// Several messages between nodes (`MessageBatch`).
     case batch = 0x43
+    /// `PeerMessage.fetchDigests`.
+    case fetchDigests = 0x44
+    /// `PeerMessage.digests`.
+    case digests = 0x45
 
     /// Whether this kind is valid only during the handshake.
     package var isHandshake: Bool { self == .hello || self == .helloReply }

@@ -78,6 +78,8 @@ struct SimulationPlan: Sendable {
     var races = false
     /// Whether the record cache answers half of the reads, within the step that issues them.
     var cachesReads = false
+    /// Whether the record cache never misses, so that read rounds usually succeed.
+    var cachesAllReads = false
     /// Whether messages that arrive together are handled in one step.
     var batchesMessages = false
     /// Whether Redis clients use counters, collections and transactions.

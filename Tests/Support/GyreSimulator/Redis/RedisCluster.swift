@@ -79,6 +79,12 @@ package final class RedisCluster {
         for node in self.world.nodes { node.incarnation?.redis?.turnOdds = splits ? 1 : 0 }
     }
 
+    /// Gives each running node a record cache that never misses.
+    package func cacheAllRecords() {
+        self.world.plan.cachesAllReads = true
+        for node in self.world.nodes { self.world.giveRecordCache(to: node) }
+    }
+
     /// Sets two sizes in bytes: the size from which a list is stored in segments, and the size of each segment.
     package func sealLists(from long: Int, every segment: Int) {
         (self.world.redis.sealingRule.longBytes, self.world.redis.sealingRule.segmentBytes) = (long, segment)

@@ -128,6 +128,15 @@ final class SimRedisHost: RedisHost {
         self.feed(.transaction(ReplyAddress(connection: Self.connection, request: self.requests), request))
     }
 
+    func readRound(_ names: [ObjectName], each: @escaping (Int, ClientResponse) -> Void) {
+        let gets = names.indices.map { place in
+            self.requests += 1
+            self.waiting[self.requests] = { each(place, $0) }
+            return RoundGet(names[place], for: ReplyAddress(connection: Self.connection, request: self.requests))
+        }
+        self.feed(.readRound(gets))
+    }
+
     func commitsAtomically(_ names: [ObjectName]) -> Bool {
         if [.commitKeyByKey, .watchWithoutLocks].contains(self.world.options.plantedBug) { return false }
         // In backup runs, always commit atomically or fail, because a backup could contain part of a transaction that

@@ -57,6 +57,7 @@ extension SimulationPlan {
         self.collects = true
         self.deletion.expiryDelay = .seconds(1)
         self.cachesReads = options.cachesReads
+        self.cachesAllReads = options.seed % 3 == 2
         self.batchesMessages = options.batchesMessages
         self.replacesConnections = random.chance(1, in: 4)
         // Requests cannot succeed without a majority, so faults are rarer than in other runs.

@@ -26,7 +26,7 @@ struct MessageTally: Sendable {
         init(_ message: PeerMessage) {
             switch message {
             case .forward, .forwarded: self = .forward
-            case .fetch, .fetchTail, .fetchHint, .fetched: self = .read
+            case .fetch, .fetchTail, .fetchHint, .fetched, .fetchDigests, .digests: self = .read
             case .replicate, .replicated, .behind, .hint: self = .write
             case .lock: self = .lock
             case .transaction: self = .transaction

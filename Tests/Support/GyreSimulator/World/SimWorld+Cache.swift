@@ -9,12 +9,12 @@ extension SimulationOptions {
 }
 
 extension SimWorld {
-    /// Lets the running node of `machine` answer half of its reads from memory. Like the real cache, this one has only
-    /// intact records that the disk would return, and it keeps working while the disk hangs.
+    /// Lets the running node of `machine` answer reads from memory: half of them, or all if the plan says so. Like the
+    /// real cache, this one has only intact records that the disk would return, and it keeps working while the disk hangs.
     func giveRecordCache(to machine: SimNode) {
         var random = machine.randomRoot.split("cache", index: machine.incarnationNumber)
         machine.incarnation?.node.readCache = { [unowned self, unowned machine] name, depth in
-            guard random.chance(1, in: 2) else { return nil }
+            guard self.plan.cachesAllReads || random.chance(1, in: 2) else { return nil }
             let request = StorageRequest.read(StorageTag(rawValue: 0), name, depth)
             let outcome = machine.disk.read(request).outcome
             if case .refused = outcome { return nil }
