@@ -103,7 +103,8 @@ def count_cases(rig: Rig, program: str, cases: list[Case], profiles: Path | None
     cluster.begin_counting()
     results = {}
     for case in cases:
-        clients.run(case.commands, 2 * CLIENT_COUNT)
+        # The first use of a code path includes one-time work, such as the instantiation of generic types.
+        clients.run(case.commands, 2 * CLIENT_COUNT * case.pipeline, case.pipeline)
         counts = cluster.count(
             lambda case=case: clients.run(case.commands, COUNTED_COMMANDS, case.pipeline),  # type: ignore[misc]
             keep_as=profiles / case.name if profiles else None,
