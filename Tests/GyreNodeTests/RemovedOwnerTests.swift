@@ -86,6 +86,26 @@ struct RemovedOwnerTests {
         #expect(values(key.get(at: owner)) == ["acknowledged"])
     }
 
+    /// Otherwise the write would have a single copy until the leaving node has handed over its data.
+    @Test func remainingOwnersFetchFromANodeThatLeavesWithoutASuccessor() throws {
+        let cluster = try TestCluster(count: 3)
+        try cluster.set(0, .sloppy(false), bucket: "redis")
+        cluster.advance(.seconds(4))
+        let key = try StrictKey(in: cluster)
+        let record = key.record("acknowledged", under: key.ballot(3))
+        for index in [1, 2] { key.copy(record, to: index) }
+        cluster.ask(2, .admin(.ring(.leave(cluster.ids[2], isForced: true))))
+        var ownerCount: Int { cluster.nodes[0].node.ring.members.count }
+        // The leaving node cannot hand over its data, but it answers the others.
+        cluster.loses = { [unowned cluster] message in
+            guard case .exchange = message else { return false }
+            return cluster.sent.last?.from == cluster.ids[2]
+        }
+        for _ in 0..<3_000 where ownerCount == 3 { cluster.advance(.milliseconds(10)) }
+        try #require(ownerCount == 2)
+        #expect(key.stored(at: 0) == ["acknowledged"])
+    }
+
     @Test func asksNodesWithoutDataOnlyForTheRoot() throws {
         let cluster = try TestCluster(count: 7)
         cluster.advance(.seconds(4))

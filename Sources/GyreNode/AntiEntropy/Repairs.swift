@@ -13,8 +13,8 @@ protocol RepairHost: NodeContext, ~Copyable {
     /// The number of exchanges that this node leads within its region.
     var localExchangeCount: Int { get }
     var removedNodes: [NodeID] { get }
-    /// Whether a ring change is changing N.
-    var isChangingReplicas: Bool { get }
+    /// Whether a ring change makes even the owners that keep a partition fetch it.
+    var allOwnersFetch: Bool { get }
     /// Whether the comparisons of a ring change must wait for disk space.
     var isFetchPaused: Bool { get }
 
@@ -453,7 +453,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
             guard owners.contains(host.me) else { continue }
             // A former owner may still store records that it has not handed over yet.
             var before = self.rebuild?.waiting[partition] ?? []
-            if host.isChangingReplicas {
+            if host.allOwnersFetch {
                 // The lost disk may have fetched records for the next ring. Only the owners in the old ring may still
                 // have them.
                 let base = host.baseOwners(of: partition)

@@ -43,7 +43,6 @@ extension Node: RepairHost {
     var localExchangeCount: Int { self.exchanges.count - self.regions.remotes.reduce(0) { $0 + $1.comparison.active } }
     var removedNodes: [NodeID] { self.ringChange.banned }
     var isFetchPaused: Bool { self.ringChange.sync.map { $0.bytesLacking > 0 } ?? false }
-    var isChangingReplicas: Bool { self.ringChange.state.nextReplicas != nil }
 
     func visitExchanges(_ body: (borrowing ExchangeOperation) -> Void) { self.exchanges.visit(body) }
 

@@ -18,6 +18,16 @@ extension Node {
         return sync.waiting.isEmpty
     }
 
+    /// Whether the owners that keep a partition fetch it too, because a write that they missed may exist mainly on the
+    /// owners that lose it. This applies when N changes, and when a node leaves without a successor.
+    var allOwnersFetch: Bool {
+        guard let next = self.ringChange.nextRing else { return false }
+        let base = self.ringChange.baseRing
+        let present = base.members.count { !self.ringChange.isBanned($0.node) }
+        return self.ringChange.state.nextReplicas != nil
+            || next.ownersPerPartition < min(base.ownersPerPartition, present)
+    }
+
     private var syncPlan: RingSync.Plan? {
         guard let next = self.ringChange.nextRing else { return nil }
         return RingSync.Plan(
@@ -42,13 +52,12 @@ extension Node {
         let holders = self.possibleHolders
         var fromOthers: [Int: [NodeID]] = [:]
         var gainedByAll = 0
+        let allOwnersFetch = self.allOwnersFetch
         for index in 0..<self.options.partitionCount {
             let partition = PartitionID(index: index)
             guard !base.members.isEmpty else { break }
             let before = base.owners(of: partition)
-            // When N changes, the owners that keep the partition fetch it too, because a write that they missed may
-            // exist only on the owners that lose it.
-            let gaining = next.owners(of: partition).filter { state.nextReplicas != nil || !before.contains($0) }
+            let gaining = next.owners(of: partition).filter { allOwnersFetch || !before.contains($0) }
             gainedByAll += gaining.count
             guard gaining.contains(self.me) else { continue }
             sync.gained += 1

@@ -8,7 +8,7 @@ import Testing
 extension FakeHost: RepairHost {
     var localExchangeCount: Int { self.begunExchanges.count }
     var removedNodes: [NodeID] { [] }
-    var isChangingReplicas: Bool { false }
+    var allOwnersFetch: Bool { false }
     var isFetchPaused: Bool { false }
 
     func isPeerRebuilding(_ node: NodeID) -> Bool { false }
