@@ -14,18 +14,33 @@ package struct ClearRequest: Hashable, Sendable {
     package var from: ListPosition
     /// The exclusive end of the range; nil for the end of the ring.
     package var end: ListPosition?
+    /// If set, only the keys that it includes are deleted. It cannot be encoded, so the node that receives the request
+    /// from its Redis layer processes the page itself.
+    package var filter: KeyFilter?
 
     /// By default, the range is the whole ring.
     package init(
         bucket: ByteBuffer, prefix: ByteBuffer = ByteBuffer(), moment: Moment, from: ListPosition = .start,
-        end: ListPosition? = nil
+        end: ListPosition? = nil, filter: KeyFilter? = nil
     ) {
         self.bucket = bucket
         self.prefix = prefix
         self.moment = moment
         self.from = from
         self.end = end
+        self.filter = filter
     }
+}
+
+/// Selects keys by a rule that the node does not know, such as the hash slots of Redis Cluster.
+package final class KeyFilter: Hashable, Sendable {
+    package let includes: @Sendable (_ key: ByteBuffer) -> Bool
+
+    package init(_ includes: @escaping @Sendable (_ key: ByteBuffer) -> Bool) { self.includes = includes }
+
+    package static func == (left: KeyFilter, right: KeyFilter) -> Bool { left === right }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
 }
 
 /// The result of clearing one page.
@@ -57,8 +72,10 @@ package struct ClearWalk: Sendable {
     package private(set) var deleted: UInt64 = 0
 
     /// Begins with all of `buckets`.
-    package init(buckets: [ByteBuffer], prefix: ByteBuffer = ByteBuffer(), moment: Moment) {
-        self.waiting = buckets.reversed().map { ClearRequest(bucket: $0, prefix: prefix, moment: moment) }
+    package init(buckets: [ByteBuffer], prefix: ByteBuffer = ByteBuffer(), filter: KeyFilter? = nil, moment: Moment) {
+        self.waiting = buckets.reversed().map {
+            ClearRequest(bucket: $0, prefix: prefix, moment: moment, filter: filter)
+        }
         self.size = self.waiting.reduce(0) { $0 + $1.size }
         self.left = self.size
     }

@@ -78,7 +78,7 @@ extension Node {
         }
         let deadline = self.deadline(after: timeout)
         if case .peer = target {
-        } else {
+        } else if request.filter == nil {
             // Prefer the partition's first owner. First owners are spread evenly, so all nodes share the work.
             let owners = self.ring.owners(of: self.ring.partition(of: request.from.first)).filter {
                 self.isReachable($0)
@@ -203,7 +203,8 @@ extension Node {
     /// Deletes the listed objects, up to the position that all listings have reached.
     private mutating func deleteListed(_ index: Int, _ request: ClearRequest, last: Token) {
         let bound = self.clears[index].pages.compactMap(\.next).min()
-        let victims = self.victims(self.clears[index].pages, before: bound, request.moment)
+        var victims = self.victims(self.clears[index].pages, before: bound, request.moment)
+        if let filter = request.filter { victims.removeAll { !filter.includes($0.name.key) } }
         self.clears[index].pages = []
         var next = bound
         if next == nil, last.rawValue < .max { next = ListPosition(of: Token(rawValue: last.rawValue + 1)) }

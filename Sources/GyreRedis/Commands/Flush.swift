@@ -15,38 +15,36 @@ final class Flush {
     private static let timeout = TimeSpan.seconds(10)
     /// The pause before a failed page is retried.
     private static let pause = TimeSpan.milliseconds(50)
-    /// A flush does not yield to other nodes (`mustYield`) until it has deleted this many keys, so that a small
-    /// database is flushed without delay.
-    private static let keysBeforeYielding: UInt64 = 100
-    /// A flush that yields still requests a page this often, so that it cannot starve.
-    private static let yieldMax = TimeSpan.seconds(1)
 
     private let service: RedisService
     private let buckets: [ByteBuffer]
+    private let filter: KeyFilter?
     private let done: (Reply) -> Void
     private var walk: ClearWalk?
     private var lastForward: Instant
-    private var lastRequest = Instant.start
-    private var isWakeUpDue = false
     private var isOver = false
 
-    private init(_ buckets: [ByteBuffer], _ service: RedisService, _ done: @escaping (Reply) -> Void) {
+    private init(
+        _ buckets: [ByteBuffer], _ filter: KeyFilter?, _ service: RedisService, _ done: @escaping (Reply) -> Void
+    ) {
         self.service = service
         self.buckets = buckets
+        self.filter = filter
         self.done = done
         self.lastForward = service.host.instant
     }
 
-    /// Deletes the current contents of `buckets`, and calls `done` once.
+    /// Deletes the current contents of `buckets`, and calls `done` once. If `blocks` is set, only the keys of these
+    /// blocks of the `SlotMap` are deleted.
     static func begin(
-        _ buckets: [ByteBuffer], _ service: RedisService, _ done: @escaping (Reply) -> Void
+        _ buckets: [ByteBuffer], blocks: Set<Int>?, _ service: RedisService, _ done: @escaping (Reply) -> Void
     ) {
         guard service.flushes < Self.countMax else { return done(.overloaded) }
         if let failure = buckets.compactMap(service.host.refusal).first { return done(Reply(failure)) }
         service.flushes += 1
-        if service.isClusterNode { service.sentinel.review() }
         if buckets.contains(ScriptStore.bucket) { service.scripts.forgetEverywhere() }
-        Flush(buckets, service, done).fixMoment()
+        let filter = blocks.map { blocks in KeyFilter { blocks.contains(SlotMap.block(of: $0)) } }
+        Flush(buckets, filter, service, done).fixMoment()
     }
 
     /// Obtains the cutoff of the flush. Everything written before it is deleted.
@@ -58,7 +56,7 @@ final class Flush {
                 if let failure = self.buckets.lazy.compactMap(self.service.host.failure(toList:)).first {
                     return self.pause(after: failure) { self.fixMoment() }
                 }
-                self.walk = ClearWalk(buckets: self.buckets, moment: moment)
+                self.walk = ClearWalk(buckets: self.buckets, filter: self.filter, moment: moment)
                 self.goOn()
             case .failed(let failure): self.pause(after: failure) { self.fixMoment() }
             default: self.end(Reply(.unexpectedResponse))
@@ -69,8 +67,7 @@ final class Flush {
     /// Requests as many pages as may be in flight.
     private func goOn() {
         guard !self.isOver else { return }
-        while !self.mustYield, let request = self.walk?.next() {
-            self.lastRequest = self.service.host.instant
+        while let request = self.walk?.next() {
             self.ask(.clear(request)) { response in
                 switch response {
                 case .cleared(let page):
@@ -86,20 +83,7 @@ final class Flush {
                 }
             }
         }
-        if self.walk?.isOver ?? false { return self.end(.ok) }
-        guard self.mustYield, !self.isWakeUpDue else { return }
-        self.isWakeUpDue = true
-        self.service.host.schedule(after: Self.pause) {
-            self.isWakeUpDue = false
-            self.goOn()
-        }
-    }
-
-    /// Whether this flush must wait for another node's flush. A cluster client sends a flush to all nodes at once. They
-    /// take turns, because they would otherwise all delete the same keys at the same time.
-    private var mustYield: Bool {
-        self.service.clusterMode.isOlderNodeFlushing && (self.walk?.deleted ?? 0) >= Self.keysBeforeYielding
-            && self.service.host.instant.since(self.lastRequest) < Self.yieldMax
+        if self.walk?.isOver ?? false { self.end(.ok) }
     }
 
     private func ask(_ request: AdminRequest, then: @escaping (ClientResponse) -> Void) {
@@ -132,7 +116,6 @@ final class Flush {
         guard !self.isOver else { return }
         self.isOver = true
         self.service.flushes -= 1
-        if self.service.isClusterNode { self.service.sentinel.review() }
         // Clear the script caches again, because nodes may have read a script during the flush.
         if self.buckets.contains(ScriptStore.bucket) { self.service.scripts.forgetEverywhere() }
         if case .error(let reason) = reply, self.walk != nil {

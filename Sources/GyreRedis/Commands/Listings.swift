@@ -36,7 +36,8 @@ enum Listings {
     private static func flush(_ buckets: [ByteBuffer], _ arguments: Arguments, _ client: Client) throws -> Command.Job {
         guard arguments.count <= 2 else { throw ReplyError.syntax }
         if arguments.count == 2 { _ = try arguments.isFirst(of: ("ASYNC", "SYNC"), at: 1) }
-        return client.flush(buckets)
+        let redirection = try client.service.clusterMode.redirection(forListingBy: client)
+        return client.flush(buckets, blocks: redirection?.listedBlocks)
     }
 
     /// Requests a page of names and passes it to `then`. On failure, the error reply goes to `done` instead.

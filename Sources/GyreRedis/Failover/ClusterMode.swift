@@ -42,8 +42,6 @@ final class ClusterMode {
     private var mapVersion: UInt64 = 0
     /// The `mapVersion` in which this node last gained a block of slots.
     private var gainedInVersion: UInt64 = 0
-    /// Whether this node has slots, and a node that has held slots for longer is running a flush.
-    private(set) var isOlderNodeFlushing = false
     /// The clients that have sent `CLIENT MAINT_NOTIFICATIONS ON`, by their numbers.
     private var listeners: [UInt64: Client] = [:]
     private var isNotificationDue = false
@@ -76,11 +74,7 @@ final class ClusterMode {
 
     /// Recomputes the map. `offers` are the offers of the nodes to which clients may be sent.
     func update(_ offers: [Offer]) {
-        let holders = offers.slotHolders
-        let localIndex = holders.firstIndex { $0.node == self.service.host.nodeID } ?? 0
-        let flushing = Set(offers.filter(\.isFlushing).map(\.node))
-        self.isOlderNodeFlushing = holders.prefix(localIndex).contains { flushing.contains($0.node) }
-        self.updateMap(holders)
+        self.updateMap(offers.slotHolders)
         self.redirection.update(self.map, digest: self.mapDigest, members: self.members, offers: offers)
     }
 
@@ -118,7 +112,7 @@ final class ClusterMode {
         try self.redirection.checkKeys(of: command, arguments, for: client)
     }
 
-    /// The redirection that restricts a client's listing, if any. Throws if no node would list the other keys.
+    /// The redirection that restricts a client's listing or flush, if any. Throws if no node would cover the other keys.
     func redirection(forListingBy client: Client) throws(ReplyError) -> Redirection? {
         if client.state.cluster.isOn, let refusal = self.refusal { throw refusal }
         return self.redirection(for: client)

@@ -47,8 +47,6 @@ struct Offer: Equatable {
     /// Whether the node repeats its offer with every heartbeat. If not, its silence does not indicate a failure.
     var beats = true
     var clusterRole = ClusterRole.standalone
-    /// Whether a node in cluster mode is running `FLUSHALL` or `FLUSHDB`.
-    var isFlushing = false
     /// In cluster mode, the `SlotMap.digest` of the sender's map.
     var mapDigest: UInt64 = 0
 
@@ -61,7 +59,6 @@ struct Offer: Equatable {
         static let skipsBeats = Flags(rawValue: 4)
         static let wantsReply = Flags(rawValue: 8)
         static let isClusterNode = Flags(rawValue: 16)
-        static let isFlushing = Flags(rawValue: 32)
         static let redirects = Flags(rawValue: 64)
     }
 
@@ -73,7 +70,6 @@ struct Offer: Equatable {
         if !self.beats { flags.insert(.skipsBeats) }
         if wantsReply { flags.insert(.wantsReply) }
         if self.clusterRole != .standalone { flags.formUnion([.isClusterNode, .redirects]) }
-        if self.isFlushing { flags.insert(.isFlushing) }
         var writer = ByteWriter()
         writer.writeInteger(self.standing.rawValue)
         writer.writeInteger(flags.rawValue)
@@ -98,7 +94,7 @@ struct Offer: Equatable {
 /// - flag 4: The node does not repeat its offer every 500 ms, so its silence means nothing.
 /// - flag 8: The receiver answers with its own offer.
 /// - flag 16: The node runs in cluster mode.
-/// - flag 32: The node is running a flush. Sent only with flag 16.
+/// - flag 32: Ignored. The previous release sets it during a flush.
 /// - flag 64: The node redirects clients. Sent with flag 16. A node of the previous release may send flag 16 alone, and
 ///   then gets no slots, because it would not list their keys.
 ///
@@ -118,7 +114,6 @@ extension Offer {
             guard let since = try? reader.readFixed(as: UInt64.self), (try? reader.readFixed(as: UInt64.self)) != nil,
                 let mapDigest = try? reader.readFixed(as: UInt64.self)
             else { return nil }
-            offer.isFlushing = flags.contains(.isFlushing)
             offer.clusterRole = since == 0 ? .withoutSlots : .holdsSlots(since: since)
             offer.mapDigest = mapDigest
         }

@@ -166,7 +166,6 @@ final class Sentinel {
         if settings.isClusterNode {
             self.service.lacksQuorum = !isInTouch
             self.service.clusterMode.update(self.offers)
-            localOffer.isFlushing = self.service.flushes > 0
             localOffer.mapDigest = self.service.clusterMode.mapDigest
         }
         if localOffer != self.localOffer {
