@@ -49,6 +49,12 @@ package struct RDBEncoder {
 
     /// Writes a key to a file, omitting the fields that have expired by `now`.
     package mutating func add(_ key: ByteBuffer, _ value: RedisValue, expiry: UInt64?, at now: UInt64) {
+        if let counters = RDBCounters(of: value, at: now) {
+            self.version = max(self.version, RDBVersion.properties)
+            self.bytes.writeInteger(RDBOpcode.property.rawValue)
+            self.string(RDBCounters.property)
+            self.string(ByteBuffer(bytes: counters.bitmap))
+        }
         if let expiry {
             self.bytes.writeInteger(RDBOpcode.expiry.rawValue)
             self.time(expiry)

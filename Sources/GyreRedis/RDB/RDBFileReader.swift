@@ -70,6 +70,8 @@ package struct RDBFileReader {
     private var decoder: RDBDecoder
     private var version: Int { self.decoder.version }
     private var database = 0
+    /// The counters of the next key.
+    private var counters: RDBCounters?
     private var isOver = false
 
     /// Reads the header. `more` returns the next piece of the file, and an empty one at its end.
@@ -81,7 +83,7 @@ package struct RDBFileReader {
         else { throw RDBError("it is not an RDB file (it does not begin with REDIS or VALKEY and a version number)") }
         self.decoder = RDBDecoder(input, version: Int(version))
         if takesLongLists { self.decoder.listBytesMax = Collection.listBytesMax }
-        // Redis and Valkey begin a file with properties such as their version, and `gyre export` writes none.
+        // Redis and Valkey begin a file with properties such as their version, and `gyre export` does not.
         if takesLongLists, try self.decoder.input.peek() != RDBOpcode.property.rawValue {
             self.isUnlimited = true
         }
@@ -136,13 +138,14 @@ package struct RDBFileReader {
 
     private mutating func entry(_ type: RDBType, expiry: UInt64?, hasMetadata: Bool) throws -> SourceEntry {
         let key = try self.text()
+        let counters = self.counters.take()
         let limits: CollectionLimits = self.largeDatabases.contains(self.database) ? .large : .ordinary
         self.decoder.collectionBytesMax = self.isUnlimited ? Siblings.restoredBytesMax : limits.bytesMax
         do {
             return try SourceEntry(SourceKey(self.database, key), expiry: expiry) {
                 let value = try self.decoder.value(type)
                 guard !hasMetadata else { throw Unsupported.type("module metadata") }
-                return value
+                return try counters?.applied(to: value) ?? value
             }
         } catch let error as RDBError {
             let name = String(decoding: key.readableBytesView.prefix(200), as: UTF8.self)
@@ -152,6 +155,13 @@ package struct RDBFileReader {
 
     private mutating func property() throws {
         let name = try self.decoder.input.string(bytesMax: Self.propertyBytesMax) ?? ByteBuffer()
+        guard name != RDBCounters.property else {
+            guard let bitmap = try self.decoder.input.string(bytesMax: RDBCounters.bytesMax) else {
+                throw RDBError.damaged("a list of counters")
+            }
+            self.counters = RDBCounters(bitmap: Array(bitmap.readableBytesView))
+            return
+        }
         let value = try self.decoder.input.string(bytesMax: Self.propertyBytesMax) ?? ByteBuffer()
         self.origin.note(property: String(buffer: name), value: String(buffer: value))
         if self.origin.isAppendOnlyBase { throw RDBError.appendOnly }

@@ -4,6 +4,8 @@ package import NIOCore
 package enum RDBVersion {
     /// The first version with `DUMP`: Redis 2.6.
     package static let oldest = 6
+    /// Auxiliary fields: Redis 3.2.
+    static let properties = 7
     /// Scores as doubles: Redis 4.
     static let scores = 8
     /// Streams: Redis 5 and 6.

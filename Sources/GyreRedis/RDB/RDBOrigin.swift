@@ -24,7 +24,7 @@ package struct RDBOrigin: Sendable {
         self = reader?.origin ?? RDBOrigin()
     }
 
-    /// Whether `gyre export` wrote the file. It writes no properties, whereas Redis and Valkey always write some.
+    /// Whether `gyre export` wrote the file. It does not describe a server, whereas Redis and Valkey always do.
     package var isGyreExport: Bool { !self.hasProperties }
 
     /// Whether the file proves that it has whole databases, and not one shard's part of them.

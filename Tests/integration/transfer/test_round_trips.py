@@ -52,6 +52,29 @@ def test_all_buckets_survive_a_round_trip(cluster, tmp_path, name):
     assert shown == source.http("GET", MAP).json()["value"] and (shown["visits_counter"], shown["zip_register"]) == (3, "2")
 
 
+def test_the_counters_of_a_map_survive_an_rdb_file_that_redis_loads(cluster):
+    (source,), (target,) = (cluster(1, prefix=prefix, replicas=1, partitions=8) for prefix in ("source", "target"))
+    redis = cluster.redis(start=False)
+    path = "/types/maps/buckets/redis/datatypes/home"
+    fields = {f"{number}_{'counter' if number % 3 else 'register'}": number if number % 3 else "7" for number in range(20)}
+    post(source, path, {"update": fields | {"inner_map": {"update": {"likes_counter": -3}}}})
+    source.client().pipeline([["HINCRBY", "h", "n", 5], ["EXPIREAT", "h", 4102444800], ["HSET", "plain", "n", 5]])
+    source.gyre("export", redis.data / "dump.rdb")
+    redis.start()
+    assert redis.client().pipeline([["HINCRBY", "h", "n", 1], ["HGET", "home", 19], ["DBSIZE"]]) == [6, "19", 3]
+
+    target.gyre("import", redis.data / "dump.rdb")
+    assert target.http("GET", path).json()["value"] == fields | {"inner_map": {"likes_counter": -3}}
+    assert rows(target) == rows(source)
+    post(target, path, {"update": {"19_counter": 1}})
+    assert target.http("GET", path).json()["value"]["19_counter"] == 20
+
+    source.client()("HEXPIREAT", "h", 4102444000, "FIELDS", 1, "n")
+    source.gyre("export", cluster.directory / "later.rdb")
+    target.gyre("import", cluster.directory / "later.rdb", "--overwrite")
+    assert rows(target) == rows(source)
+
+
 def test_an_rdb_file_is_not_silently_empty_or_without_siblings(cluster, tmp_path):
     (node,) = cluster(1, replicas=1, partitions=8)
     node.gyre("put", "k", "v")
