@@ -122,6 +122,7 @@ package struct Backup: Sendable {
             do {
                 var result = try await copy.run(status)
                 result.receipt.takenAfter = history.names(after: result.receipt)
+                result.receipt.lastGap = BackupGap.latest(after: base.latest, at: status.clock)
                 return (result, lockSupport)
             } catch let error as BackupError where error.damagedFile != nil && restarts < Self.restartsMax {
                 base.warn(ofDamage: error)

@@ -58,6 +58,8 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     var kmsKey: String?
     /// The cluster's backups that existed at the start although their names are later; nil if there were none.
     var takenAfter: [String]?
+    /// The latest gap between the cluster's backups to this destination, if there has been one.
+    var lastGap: BackupGap?
     /// Whether the users were wanted, but could not be read. This field is not stored in the receipt.
     var omitsUsers = false
     /// The older backups that were deleted after this backup. This field is not stored in the receipt.
@@ -99,6 +101,7 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
         case isStrictBySize = "strict_by_size"
         case kmsKey = "kms_key"
         case takenAfter = "taken_after"
+        case lastGap = "last_gap"
     }
 
     /// The receipt as JSON, for `--json` and for `receipt.json`.
@@ -116,6 +119,7 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
             ("strict_by_size", self.isStrictBySize.map(JSONText.bool)),
             ("kms_key", self.kmsKey.map(JSONText.text)),
             ("taken_after", self.takenAfter.map { JSONText.list($0.map(JSONText.text)) }),
+            ("last_gap", self.lastGap?.json),
         ]
         return .object(
             [

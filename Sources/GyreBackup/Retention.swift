@@ -36,7 +36,8 @@ package struct Retention: Hashable, Sendable {
 
     /// The number of newest backups to keep.
     package var last: Int?
-    /// The numbers of days, weeks and months for which to keep one backup. Periods without a backup do not count.
+    /// The numbers of days, weeks and months for which to keep one backup. Periods without a backup do not count,
+    /// and neither does a period that began during the latest `BackupGap`.
     package var daily: Int?
     package var weekly: Int?
     package var monthly: Int?
@@ -98,6 +99,9 @@ package struct Retention: Hashable, Sendable {
             }
             if receipt.isConsistent || !rival.isConsistent { chosen[chosen.count - 1] = receipt }
         }
-        return chosen.suffix(count).map(\.backup)
+        let gap = all.last?.lastGap.map { (from: period.label(of: $0.from), to: period.label(of: $0.to)) }
+        let unproven = gap?.from == gap?.to ? nil : gap?.to
+        let counted = chosen.indices.filter { period.label(of: chosen[$0].beganMilliseconds) != unproven }
+        return chosen.dropFirst(counted.count < count ? 0 : counted[counted.count - count]).map(\.backup)
     }
 }

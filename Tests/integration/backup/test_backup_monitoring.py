@@ -181,7 +181,7 @@ def test_failed_cleanup_is_a_failure_but_not_overdue(cluster):
         node.gyre("backup", BUCKET, env=store.env)
         success = endpoints(node)[store.endpoint]["last_success_ms"]
         store.denied.add("DeleteObject")
-        node.restart(env=cluster.clock_offset(2 * 86_400))
+        node.restart(env=cluster.clock_offset(30 * 3_600))
         node.gyre("backup", BUCKET, "--keep-daily=1", "--max-age=26h", env=store.env, code=4)
         node.restart()
         state = endpoints(node)[store.endpoint]

@@ -85,7 +85,11 @@ class Model:
 
     def promised(self):
         """The backups of the present cluster that must exist."""
-        days = sorted({backup.day for backup in self.taken})[-DAYS_KEPT:]
+        days = sorted({backup.day for backup in self.taken})
+        # The first day after the latest gap does not count.
+        after_gap = [day for day in days[1:] if day - 1 not in days][-1:]
+        first = [day for day in days if day not in after_gap][-DAYS_KEPT:][0]
+        days = [day for day in days if day >= first]
         groups = [[backup for backup in self.taken if backup.day == day] for day in days]
         names = {self.taken[-1].name}
         for group in [*groups, self.taken]:

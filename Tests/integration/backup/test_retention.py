@@ -153,7 +153,7 @@ def test_renamed_backups_and_those_of_other_clusters_stay_and_do_not_count(histo
     foreign = history.add("2030-06-01 03:00", cluster_id="0123456789abcdef")
     history.add("2031-01-11 03:00")
     own = history.add("2031-01-12 03:00")
-    (history.store / history.add("2031-01-13 03:00")).rename(history.store / "before-upgrade")
+    (history.store / history.add("2031-01-14 01:00")).rename(history.store / "before-upgrade")
     recent_foreign = history.add("2031-01-14 03:00", cluster_id="0123456789abcdef")
     assert history.survivors("--keep-daily=2") == [foreign, own, recent_foreign, "before-upgrade"]
 
@@ -165,7 +165,7 @@ def test_inconsistent_backup_stays_and_so_does_the_newest_consistent_one(cluster
     history = History(site, tmp_path / "backups")
     history.add("2031-01-09 03:00")
     consistent = history.add("2031-01-10 03:00")
-    history.add("2031-01-11 03:00", consistent=False)
+    history.add("2031-01-14 03:00", consistent=False)
     site.nodes[2].kill()
     assert history.survivors("--keep=1", code=2) == [consistent]
     assert history.survivors("--keep-daily=1", code=2) == [consistent]
@@ -193,6 +193,22 @@ def test_backup_from_a_clock_that_was_ahead_is_not_the_default_and_displaces_non
     assert "new" in offline("backup", store, "--keys", env=later).stdout
     made = site.report("backup", store, "--keep=2")["backup"]
     assert listed(store) == [latest, misdated, made]
+
+
+@pytest.mark.parametrize("option", ["--keep-daily=2", "--keep-weekly=2", "--keep-monthly=2"])
+def test_backups_after_a_jump_of_the_clock_displace_none(cluster, tmp_path, option):
+    offset = int(TODAY.timestamp() - time.time())
+    site = single(cluster, env=cluster.clock_offset(offset))
+    history = History(site, tmp_path / "backups")
+    history.add("2030-11-20 03:00")
+    kept = [history.add("2030-12-20 03:00"), history.add("2031-01-15 03:00")]
+    site.nodes[0].restart(env=cluster.clock_offset(offset + 30 * 86_400))
+    for _ in range(2):
+        assert history.survivors(option) == kept
+
+    # The period after the jump is the only one that does not count.
+    site.nodes[0].restart(env=cluster.clock_offset(offset + 31 * 86_400))
+    assert (kept[0] in history.survivors(option)) == (option != "--keep-daily=2")
 
 
 def test_refused_deletion_has_its_own_exit_code_only_with_an_age_option(site, s3):
