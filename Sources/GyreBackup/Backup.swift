@@ -13,6 +13,8 @@ package struct BackupOptions: Sendable {
     package var wantsUsers = true
     /// The age at which the nodes report the last backup to this destination as overdue; nil leaves it unchanged.
     package var maxAge: Duration?
+    /// Whether to proceed although a cluster on other copies of the disks may have taken the newest backup.
+    package var takesOver = false
 
     /// The default options, which include users and remove no older backups.
     package init() {}
@@ -68,7 +70,7 @@ package struct Backup: Sendable {
         let lock = try destination.store.openForWriting()
         defer { withExtendedLifetime(lock) {} }
         let locks = ObjectLocks(store: destination.store, meter: self.meter)
-        var (copy, lockSupport) = try await self.copy(to: destination, locks)
+        var (copy, lockSupport) = try await self.copy(to: destination, locks, run)
         copy.receipt.kmsKey = self.location.s3Options.kmsKey
         var buckets = ByteWriter()
         try BucketRecord.encode(try await self.client.bucketRecords(), into: &buckets)
@@ -95,7 +97,7 @@ package struct Backup: Sendable {
     }
 
     /// Copies the cluster's keys into the data files of a new backup.
-    private func copy(to destination: BackupDestination, _ locks: ObjectLocks) async throws -> (
+    private func copy(to destination: BackupDestination, _ locks: ObjectLocks, _ run: BackupRun) async throws -> (
         ClusterCopy.Result, ObjectLocks.Support
     ) {
         var restarts = 0
@@ -111,7 +113,14 @@ package struct Backup: Sendable {
             let base = BackupBase(
                 destination: destination, owner: owner, meter: self.meter, kmsKey: self.location.s3Options.kmsKey,
                 latest: history.latest(of: owner))
-            let manifest = try base.load(partitionCount: Int(first.reports[0].partitionCount), at: first.clock)
+            let previous = self.options.takesOver ? nil : base.latest
+            if let previous { try await BackupOrigin.check(previous, in: destination.path, first, run.audience) }
+            let partitionCount = Int(first.reports[0].partitionCount)
+            // Two copies of a disk can give different values the same digest, so a takeover reuses no files.
+            let manifest =
+                self.options.takesOver
+                ? Manifest(partitionCount: partitionCount)
+                : try base.load(partitionCount: partitionCount, at: first.clock)
             var copy = ClusterCopy(
                 client: self.client, destination: destination, clusterID: first.clusterID, base: manifest,
                 checkpointName: base.checkpointName, meter: self.meter)
@@ -123,6 +132,9 @@ package struct Backup: Sendable {
                 var result = try await copy.run(status)
                 result.receipt.takenAfter = history.names(after: result.receipt)
                 result.receipt.lastGap = BackupGap.latest(after: base.latest, at: status.clock)
+                if status.hasAdoptedCurrent {
+                    result.receipt.origin = try await BackupOrigin.register(after: previous?.origin, with: run)
+                }
                 return (result, lockSupport)
             } catch let error as BackupError where error.damagedFile != nil && restarts < Self.restartsMax {
                 base.warn(ofDamage: error)

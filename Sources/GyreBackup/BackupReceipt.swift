@@ -60,6 +60,8 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     var takenAfter: [String]?
     /// The latest gap between the cluster's backups to this destination, if there has been one.
     var lastGap: BackupGap?
+    /// Nil if 0.26.0 or an earlier version took the backup, or the cluster had not adopted format 30.
+    var origin: BackupOrigin?
     /// Whether the users were wanted, but could not be read. This field is not stored in the receipt.
     var omitsUsers = false
     /// The older backups that were deleted after this backup. This field is not stored in the receipt.
@@ -86,7 +88,7 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
     var mode: AccessMode? { self.auth.map { AccessMode(text: $0) ?? .on } }
 
     private enum CodingKeys: String, CodingKey {
-        case format, backup, cluster, nodes, keys, bytes, silent, auth, users, consistent
+        case format, backup, cluster, nodes, keys, bytes, silent, auth, users, consistent, origin
         case beganMilliseconds = "began_ms"
         case endedMilliseconds = "ended_ms"
         case keysFetched = "keys_fetched"
@@ -119,7 +121,7 @@ package struct BackupReceipt: Codable, Hashable, Sendable {
             ("strict_by_size", self.isStrictBySize.map(JSONText.bool)),
             ("kms_key", self.kmsKey.map(JSONText.text)),
             ("taken_after", self.takenAfter.map { JSONText.list($0.map(JSONText.text)) }),
-            ("last_gap", self.lastGap?.json),
+            ("last_gap", self.lastGap?.json), ("origin", self.origin?.json),
         ]
         return .object(
             [

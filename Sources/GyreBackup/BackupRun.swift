@@ -21,9 +21,9 @@ package final class BackupRun: Sendable {
     /// The maximum number of attempts to report a result while no node accepts it.
     private static let reportsMax = 3
 
+    let audience: BackupAudience
     private let id = UInt64.random(in: 0...UInt64.max)
     private let start = ContinuousClock.now
-    private let audience: BackupAudience
     private let path: String
     private let name: String
     private let endpoint: String?
@@ -254,6 +254,13 @@ package final class BackupRun: Sendable {
                 "--max-age has no effect: \(BackupLedger.limitsMax) other destinations already have a maximum age; "
                     + "clear one with 'gyre backup DESTINATION --forget'")
         }
+    }
+
+    /// Returns once a majority of the nodes has `serial` on disk.
+    func store(_ serial: BackupSerial) async throws {
+        var notice = self.notice(.running)
+        notice.serial = serial
+        _ = try await self.audience.askMajority(notice)
     }
 
     /// Tells the nodes that the backup is stored, so that `gyre jobs` shows it even if removing older backups then

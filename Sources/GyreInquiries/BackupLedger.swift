@@ -11,6 +11,8 @@ package struct BackupLedger: Codable, Hashable, Sendable {
     package static let limitsMax = 16
     /// The maximum number of `--forget` commands that are remembered after their records have been dropped.
     package static let forgottenMax = 256
+    /// The maximum number of series of backups that are remembered. The least recently used one is dropped.
+    package static let seriesMax = 1_024
 
     /// What remains of a dropped record that had been cleared with `--forget`.
     private struct Forgotten: Codable, Hashable, Sendable {
@@ -24,6 +26,8 @@ package struct BackupLedger: Codable, Hashable, Sendable {
     private var records: [BackupRecord] = []
     /// Newest first, or nil if there are none.
     private var forgotten: [Forgotten]?
+    /// The highest serial of each series, newest first, or nil if there are none. `--forget` does not remove them.
+    private var serials: [BackupSerial]?
 
     package init() {}
 
@@ -42,8 +46,19 @@ package struct BackupLedger: Codable, Hashable, Sendable {
         self.records.map { $0.plausible(at: now) }.filter { !$0.isEmpty }
     }
 
+    /// Whether this cluster has issued `serial`, or a later one in its series.
+    package func knows(_ serial: BackupSerial) -> Bool {
+        self.serials?.contains { $0.series == serial.series && $0.number >= serial.number } ?? false
+    }
+
+    /// The serial for a new backup.
+    package func nextSerial(in series: UInt64) -> BackupSerial {
+        BackupSerial(series: series, number: min(self.serials?.first?.number ?? 0, .max - 1) + 1)
+    }
+
     /// Records a notice. Returns false if its maximum age was not set because of `limitsMax`.
     package mutating func apply(_ notice: BackupNotice, at now: UInt64) -> Bool {
+        if let serial = notice.serial { self.remember([serial]) }
         var record = self.record(of: notice.recordName, at: now)
         if notice.endpoint != nil, notice.event == .succeeded || notice.maxAgeMilliseconds != nil {
             self.retire(notice.destination, for: &record, at: now)
@@ -68,6 +83,7 @@ package struct BackupLedger: Codable, Hashable, Sendable {
 
     /// Merges the ledger of another node into this one.
     package mutating func merge(_ other: BackupLedger, at now: UInt64) {
+        if let serials = other.serials { self.remember(serials) }
         if let forgotten = other.forgotten {
             self.remember(forgotten)
             self.records = self.records.map { self.record(of: $0.destination, at: now) }
@@ -104,6 +120,12 @@ package struct BackupLedger: Codable, Hashable, Sendable {
         var hashes: Set<UInt64> = []
         let all = ((self.forgotten ?? []) + entries).sorted { ($0.time, $0.hash) > ($1.time, $1.hash) }
         self.forgotten = Array(all.filter { hashes.insert($0.hash).inserted }.prefix(Self.forgottenMax))
+    }
+
+    private mutating func remember(_ serials: [BackupSerial]) {
+        var series: Set<UInt64> = []
+        let all = ((self.serials ?? []) + serials).sorted { ($0.number, $0.series) > ($1.number, $1.series) }
+        self.serials = Array(all.filter { series.insert($0.series).inserted }.prefix(Self.seriesMax))
     }
 
     private mutating func store(_ record: BackupRecord) {

@@ -56,6 +56,25 @@ struct BackupLedgerTests {
         #expect(outdated.records.map { $0.succeeded > 0 } == [false, true])
     }
 
+    @Test("the serials of the most recently used series survive merges and --forget")
+    func serials() {
+        var node = Recorder()
+        func issue(in series: UInt64) -> BackupSerial {
+            var notice = BackupNotice(.running, destination: "/b", run: 1)
+            let serial = node.ledger.nextSerial(in: series)
+            notice.serial = serial
+            _ = node.ledger.apply(notice, at: node.now)
+            return serial
+        }
+        let first = (0..<UInt64(BackupLedger.seriesMax)).map(issue)
+        var copy = node
+        let later = [issue(in: 0), issue(in: .max)]
+        #expect(!copy.ledger.knows(later[0]) && !copy.ledger.knows(later[1]))
+        node.note(.forget)
+        copy.learn(from: node)
+        #expect((first + later).filter { !copy.ledger.knows($0) } == [first[1]])
+    }
+
     @Test("a run that stops renewing counts as failed until a later one succeeds")
     func killed() {
         var node = Recorder()

@@ -67,6 +67,13 @@ struct BackupCommand: AsyncParsableCommand {
             """
     )
     var forget = false
+    @Flag(
+        help: """
+            Create a full backup although another copy of this cluster may be using the destination, and refuse that \
+            copy from then on. Use this once after you move a cluster or roll its disks back, and never in a schedule.
+            """
+    )
+    var takeOver = false
     @Flag(help: "Do not back up user accounts.") var noUsers = false
     @Option(help: ArgumentHelp("Have S3 encrypt the backup with this KMS key (an ID, alias or ARN).", valueName: "key"))
     var s3KmsKey: String?
@@ -107,6 +114,7 @@ struct BackupCommand: AsyncParsableCommand {
                 self.forget && (hasBackupOptions || self.viewCount > 0),
                 "--forget cannot be used with other backup options"
             ),
+            (self.takeOver && (self.forget || self.viewCount > 0), "--take-over applies only when creating a backup"),
             (self.s3KmsKey == "", "--s3-kms-key must not be empty"),
             (self.viewCount > 1, "use only one of --list, --verify, --keys and --get"),
             (
@@ -134,6 +142,7 @@ struct BackupCommand: AsyncParsableCommand {
         var options = BackupOptions()
         options.retention = self.retention
         options.wantsUsers = !self.noUsers
+        options.takesOver = self.takeOver
         options.maxAge = self.maxAge?.time.duration
         try await self.cluster.withClient { client in
             var s3Options = self.role.options
