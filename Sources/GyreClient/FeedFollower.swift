@@ -85,8 +85,8 @@ package struct FeedFollower<Change: Sendable>: Sendable {
     private let read: Read
     private var openPage: OpenPage?
     private var horizon = FeedHorizon()
-    /// Whether the reader may have listed the keys since `horizon` was last extended.
-    private var mayHaveListed = true
+    /// Whether the reader may have read keys outside the feed since it received its token.
+    private var isResuming = true
     /// The pending events in reverse order, so that the memory of an event is released when it is delivered.
     private var events: [Event] = []
     /// The number of keys in the next batch. It is small while values are large.
@@ -97,7 +97,7 @@ package struct FeedFollower<Change: Sendable>: Sendable {
     package init(
         bucket: BucketName?, prefix: ByteBuffer, from token: String?, ask: @escaping FeedAsk, read: @escaping Read
     ) throws(GyreError) {
-        let cursor = token.flatMap(FeedCursor.init(token:))
+        var cursor = token.flatMap(FeedCursor.init(token:))
         guard token == nil || cursor != nil else {
             throw GyreError(
                 .badRequest, "invalid feed token", try: "start again without a feed token",
@@ -106,10 +106,13 @@ package struct FeedFollower<Change: Sendable>: Sendable {
         guard prefix.readableBytes <= ObjectName.keyBytesMax else {
             throw GyreError(.badRequest, "a prefix must be at most \(ObjectName.keyBytesMax) bytes long")
         }
+        if var resumed = cursor {
+            self.horizon = FeedHorizon(resuming: &resumed)
+            cursor = resumed
+        }
         self.request = FeedRequest(bucket: bucket, prefix: prefix, cursor: cursor)
         self.ask = ask
         self.read = read
-        if let cursor { self.horizon.extend(to: cursor) }
     }
 
     /// See `ChangeFeed.Iterator.next`.
@@ -140,7 +143,7 @@ package struct FeedFollower<Change: Sendable>: Sendable {
         self.horizon.extend(to: try await self.page(at: nil).cursor)
     }
 
-    private func token(at cursor: FeedCursor) -> String { self.horizon.added(to: cursor).token }
+    private func token(at cursor: FeedCursor) -> String { self.horizon.token(at: cursor) }
 
     /// Without a cursor, the page is empty and ends where the logs end.
     private func page(at cursor: FeedCursor?) async throws(GyreError) -> FeedPage {
@@ -169,15 +172,12 @@ package struct FeedFollower<Change: Sendable>: Sendable {
     private mutating func readPage() async throws(GyreError) {
         let before = self.request.cursor
         if let before {
-            if self.mayHaveListed { try await self.extendHorizon() }
-            self.mayHaveListed = false
+            if self.isResuming || self.horizon.isOpen { try await self.extendHorizon() }
+            self.isResuming = false
             self.horizon.advance(to: before)
         }
         let page = try await self.page()
-        if page.hasGap {
-            self.horizon = FeedHorizon()
-            self.mayHaveListed = true
-        }
+        if page.hasGap || before == nil { self.horizon = FeedHorizon(listingAt: page.cursor) }
         if page.hasGap || page.names.isEmpty {
             self.request.cursor = page.cursor
         } else {

@@ -49,6 +49,13 @@ def first_event(node, token=None):
         return next(events)
 
 
+def resumed(node, token):
+    """The token of a reader that has finished its listing."""
+    event = first_event(node, token)
+    assert event["event"] == "position"
+    return event["token"]
+
+
 def changes(events, count):
     """The next `count` events about keys."""
     deadline = time.monotonic() + 120
@@ -78,7 +85,7 @@ def proc_number(pid, file, name):
 @pytest.mark.parametrize("copied", ["stopped", pytest.param("running", marks=pytest.mark.long)])
 def test_token_of_an_abandoned_history_lists_anew(cluster, copied):
     (node,) = cluster(1)
-    shared = first_event(node)["token"]
+    shared = resumed(node, first_event(node)["token"])
     before = write(node, "a", 10)
     copy = cluster.directory / "copy"
     if copied == "stopped":
@@ -103,9 +110,10 @@ def test_token_of_an_abandoned_history_lists_anew(cluster, copied):
         for token in reversed(abandoned):
             anew = first_event(node, token)
             assert anew["event"] == "list_anew"
+        listed = resumed(node, anew["token"])
         node.restart(how)
         until(lambda: node.is_healthy(1), "the node serves")
-        assert first_event(node, anew["token"])["event"] == "position"
+        assert first_event(node, listed)["event"] == "position"
         with over_cli(node, shared) as events:
             assert sorted(event["key"] for event in changes(events, 90)) == before + after
 
@@ -134,6 +142,32 @@ def test_value_that_is_newer_than_its_token_and_then_undone_lists_anew(cluster):
     until(lambda: node.is_healthy(1), "the node serves")
     assert node.client()("GET", keys[0]) == "old"
     assert first_event(node, event["token"])["event"] == "list_anew"
+
+
+@pytest.mark.parametrize("follow", [over_http, pytest.param(over_cli, marks=pytest.mark.long)])
+def test_value_that_is_listed_and_then_undone_lists_anew(cluster, follow):
+    (node,) = cluster(1)
+    with follow(node) as events:
+        token = next(events)["token"]
+    # The second round begins with the token of list_anew.
+    for _ in range(2):
+        assert node.client()("SET", "key", "old") == "OK"
+        node.stop()
+        copy = shutil.copytree(node.data, cluster.directory / "copy", ignore=shutil.ignore_patterns("*.sock"))
+        node.start()
+        until(lambda: node.is_healthy(1), "the node serves")
+        assert node.client().pipeline([["SET", "key", "new"], ["GET", "key"]]) == ["OK", "new"]
+
+        node.stop()
+        shutil.rmtree(node.data)
+        shutil.move(copy, node.data)
+        node.start()
+        until(lambda: node.is_healthy(1), "the node serves")
+        with follow(node, token) as events:
+            event = next(events)
+        assert event["event"] == "list_anew"
+        token = event["token"]
+    resumed(node, token)
 
 
 def stalled_reader(node, token):

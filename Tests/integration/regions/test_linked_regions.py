@@ -3,6 +3,7 @@
 The long variants use 300,000 keys, or as many as REGION_KEYS says.
 """
 
+import base64
 import contextlib
 import itertools
 import json
@@ -229,13 +230,23 @@ def follow_until(events, wanted):
             mirror[event["key"]] = [sibling["value"] for sibling in event["siblings"]]
 
 
+def token_after_listing(node):
+    """Returns a token without the open ends of a first token, which a restart would invalidate."""
+    with watching(node, "--json") as reader:
+        first = json.loads(next(reader.stdout))["token"]
+    with watching(node, "--json", f"--from={first}") as reader:
+        tokens = (json.loads(line)["token"] for line in reader.stdout)
+        return next(token for token in tokens if b"\xff" * 9 not in base64.urlsafe_b64decode(token + "=="))
+
+
 def test_regions_restart_in_turn_while_clients_follow_the_feed(linked):
     """The nodes are restarted as for an upgrade, and then two are killed."""
     eu = linked.eu
     us = linked.us
-    with watching(us[0], "--json", "--bucket=redis", "--prefix=fed") as reader:
+    token = token_after_listing(us[0])
+    with watching(us[0], "--json", "--bucket=redis", "--prefix=fed", f"--from={token}") as reader:
         events = map(json.loads, reader.stdout)
-        token = next(events)["token"]
+        next(events)
         with writers(eu + us, lambda client, n: client.multi(["INCR", "fed-sum"], ["SET", f"fed{n}", n])) as results:
             for node in eu + us:
                 restart(node)
