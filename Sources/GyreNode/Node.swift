@@ -353,6 +353,7 @@ package struct Node: ~Copyable {
         if self.now.instant.since(self.clocks.lastTick) >= QuietPeers.most / 2 { self.peers.quiet = QuietPeers() }
         self.continueHealth()
         self.continueStartup()
+        self.sendStopNotices()
         self.cuts.onTick(&self)
         self.answerStatusWithoutDisk()
         self.expireOperations()

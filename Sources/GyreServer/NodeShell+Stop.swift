@@ -12,6 +12,8 @@ extension NodeShell {
         let drainAt: Instant
         var isDraining = false
         var drainedAt: Instant?
+        /// When a peer last had requests that may still have been on their way.
+        var awaitedAt = Instant.start
         var isAtRest = false
         var isComplete = false
     }
@@ -81,6 +83,9 @@ extension NodeShell {
     /// The extra time that a stop allows for transactions and scripts that would otherwise be left half written.
     private static let writesTimeout = TimeSpan.seconds(8)
 
+    /// The last part of a stop, which is kept for saving state even if a peer has not confirmed the stop.
+    private static let restTime = TimeSpan.seconds(1)
+
     private var isAwaitedByRedisClients: Bool {
         self.connections.all.contains {
             if case .resp(let connection) = $0 { !connection.isClosing || !connection.isAnswered } else { false }
@@ -100,7 +105,10 @@ extension NodeShell {
             return self.deliver(.drain)
         }
         let isQuiet = self.storageInFlight == 0 && self.storageBatch.isEmpty
-        let farewellIsOver = stop.drainedAt.map { now >= $0.advanced(by: self.limits.farewell) } ?? false
+        let isAwaited = now.advanced(by: Self.restTime) < stop.deadline && self.node.isAwaitedByPeers
+        let awaitedAt = isAwaited ? now : stop.awaitedAt
+        self.stop?.awaitedAt = awaitedAt
+        let farewellIsOver = stop.drainedAt.map { now.since(max($0, awaitedAt)) >= self.limits.farewell } ?? false
         guard (farewellIsOver && isQuiet) || now >= stop.deadline else { return }
         if farewellIsOver, !stop.isAtRest, now < stop.deadline {
             // As the last write, save the state that would be expensive to recompute at the next start.

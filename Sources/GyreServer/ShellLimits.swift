@@ -51,7 +51,8 @@ package struct ShellLimits: Sendable {
     package var drainTimeout = TimeSpan.seconds(5)
     /// The interval at which the node records on disk that it is taking part in its cluster.
     package var presenceInterval = TimeSpan.seconds(60)
-    /// How long a drained node keeps serving its peers, so that the requests that they have already sent are answered.
+    /// How long a drained node stays up after its peers have confirmed the stop. Its last replies then reach clients and
+    /// peers before their connections close, and the transactions in which it takes part can end.
     package var farewell = TimeSpan.milliseconds(100)
     /// The maximum log lines per second about refused connections and similar events. Further lines are only counted.
     package var noticesPerSecondMax = 5

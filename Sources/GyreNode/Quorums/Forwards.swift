@@ -1,5 +1,6 @@
 import GyreBase
 import GyreCausality
+import GyreMembership
 import GyreMessages
 import GyreRing
 import GyreStorage
@@ -254,6 +255,11 @@ extension Node {
         let operation = self.forwards[index]
         var response = response
         if case .failed(let failure) = response, operation.wasSentAgain, operation.isWrite {
+            if failure == .notMember, !self.membership.isAlive(node) {
+                // A stopping node answers both attempts. This one had no effect, so the other answer decides.
+                self.forwards[index].wasSentAgain = false
+                return
+            }
             // The write was sent twice, so the first attempt may have taken effect despite this failure.
             if case .unknown = failure {} else { response = .failed(.unknown(needed: operation.needed, got: 0)) }
         }

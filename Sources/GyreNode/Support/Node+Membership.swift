@@ -22,8 +22,11 @@ extension Node {
         self.isFormed && self.ring.members.allSatisfy { self.membership.record(of: $0.node) != nil }
     }
 
-    /// Runs `body` on the membership state machine, and applies the resulting effects to the node.
-    mutating func withMembership(_ body: (inout Membership, Instant, inout [MembershipEffect]) -> Void) {
+    /// Runs `body` on the membership state machine, and applies the resulting effects to the node. `sender` is the
+    /// peer whose message `body` handles, if any.
+    mutating func withMembership(
+        sender: NodeID? = nil, _ body: (inout Membership, Instant, inout [MembershipEffect]) -> Void
+    ) {
         self.membershipEffects.removeAll(keepingCapacity: true)
         body(&self.membership, self.now.instant, &self.membershipEffects)
         var ringChanged = false
@@ -40,8 +43,9 @@ extension Node {
                 // The dead node may have writes that it has not sent to other regions, so the other owners must
                 // compare.
                 if new == .dead, old != nil { self.noteLoss() }
-                // Give up only on a suspected node. Any other has announced its shutdown, and still answers requests.
-                if old == .suspect, new == .dead { dead.append(node) }
+                // A node that announces its shutdown still answers requests. It is a suspect by then if the gossip of
+                // another member has overtaken the announcement.
+                if old == .suspect, new == .dead, node != sender { dead.append(node) }
             case .ringChanged: ringChanged = true
             case .becameNormal: self.event(.normal)
             case .persist:

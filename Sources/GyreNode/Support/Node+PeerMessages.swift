@@ -65,9 +65,7 @@ extension Node {
         case .tombstones(let message): self.tombstones.onMessage(from: node, message, &self)
         case .membership(let message):
             if self.isBanned { self.noteWitness(node, message) }
-            self.withMembership { membership, now, out in
-                membership.onMessage(message, from: node, at: now, random: &random, into: &out)
-            }
+            self.onMembership(from: node, message, random: &random)
             self.continueAuthor()
         case .buckets(let message): self.onBuckets(from: node, message)
         case .strictness(let message): self.onStrictness(from: node, message)

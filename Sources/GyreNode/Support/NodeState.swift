@@ -16,6 +16,7 @@ struct Peers {
     var readPartner: ReadPartner?
     var quiet = QuietPeers()
     var watch = PeerWatch()
+    var stopNotices = StopNotices()
     var probeCount: UInt32 = 0
     /// Peers that report a fault and are therefore asked last. Those that are also in `stalled` are not asked at all.
     var degraded: [NodeID] = []
