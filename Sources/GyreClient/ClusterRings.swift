@@ -1,6 +1,6 @@
 package import GyreBase
 package import GyreMembership
-package import GyreMessages
+import GyreMessages
 package import GyreRing
 
 /// The status of a cluster together with its rings, in which each replaced node is mapped to its replacement.
@@ -42,10 +42,14 @@ package struct ClusterRings: Sendable {
         self.status.reports.map { RingOptions.quorumSize(setting: $0.setting(name), replicas: ring.options.replicas) }
     }
 
-    package func partitionsAtRisk(without gone: [NodeID]) -> PartitionsAtRisk {
-        PartitionsAtRisk(
-            of: gone, self.holders, partitionCount: self.base.options.partitionCount,
-            writes: self.quorums(StatusReport.writesSetting, in: self.base).min() ?? 1)
+    /// The risk of giving up the data of `gone`. A client may reach both sides of a network partition, so the majority
+    /// is judged by the single node that sent `report`.
+    func risk(ofRemoving gone: [NodeID], seenBy report: StatusReport) -> RemovalRisk {
+        let writes = Int(clamping: report.counter(StatusReport.smallestWrites) ?? 1)
+        return RemovalRisk(of: gone, self.holders, writes: writes) { node in
+            report.members.map(\.record).contains { $0.node == node && $0.liveness != .dead && $0.state != .removed }
+                && report.counter(StatusReport.unreachablePrefix + node.description) == nil
+        }
     }
 
     /// The running nodes that will join without an operator's command. A node with the name of an owner is waiting to

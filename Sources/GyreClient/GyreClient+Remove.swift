@@ -35,10 +35,13 @@ extension GyreClient {
 
     /// Removes nodes, after checking all of them.
     ///
-    /// - Returns: the partitions that have lost their last copy; nil if there are none.
-    /// - Throws: `badRequest` if a node is running, a partition would lose its last copy or W owners, or fewer than N
-    ///   nodes would remain, unless `isForced`. An error after the first removal names the nodes that have been removed.
-    package func remove(_ names: [String], isForced: Bool) async throws(GyreError) -> LastCopies? {
+    /// - Returns: the partitions that have lost their last copy, if any, and the risk that `isForced` has accepted.
+    /// - Throws: `badRequest` if a node is not dead, a partition would lose its last copy, `RemovalRisk` refuses, or
+    ///   fewer than N nodes would remain, unless `isForced`. An error after the first removal names the nodes that have
+    ///   been removed.
+    package func remove(_ names: [String], isForced: Bool) async throws(GyreError) -> (
+        lost: LastCopies?, risk: RemovalRisk
+    ) {
         var removals: [Removal] = []
         for name in names {
             let record = try await self.member(name)
@@ -54,21 +57,18 @@ extension GyreClient {
             throw GyreError(.badRequest, lost.refusal(of: removals.command))
         }
         let report = try await self.freshReport(until: .now() + self.amount(nil))
-        if removals.count > 1, !isForced { try await self.check(together: pending, report) }
-        if !isForced, pending.allSatisfy({ $0.record.liveness == .dead }) {
-            let atRisk = try await self.rings().partitionsAtRisk(without: pending.map(\.record.node))
-            if let refusal = atRisk.refusal(of: removals.command) { throw GyreError(.badRequest, refusal) }
-        }
+        let risk = try await self.rings().risk(ofRemoving: pending.map(\.record.node), seenBy: report)
+        if removals.count > 1, !isForced { try await self.check(together: pending, risk, report) }
         if removals.count == 1, !isForced {
             try await self.askToRemove(removals[0].record.node, isForced: false)
-            return lost
+            return (lost, risk)
         }
         guard let remover = report.remover(of: removals.map(\.record.node)) else {
             throw GyreError(
                 .badRequest, "no running node would remain, so no node was removed", try: "start another node first")
         }
         try await self.remove(removals, through: remover, isForced: isForced)
-        return lost
+        return (lost, risk)
     }
 
     private func remove(_ removals: [Removal], through node: NodeID, isForced: Bool) async throws(GyreError) {
@@ -88,7 +88,9 @@ extension GyreClient {
     }
 
     /// Checks all removals in advance, and throws if a node would refuse one of them after applying the others.
-    private func check(together removals: [Removal], _ report: StatusReport) async throws(GyreError) {
+    private func check(
+        together removals: [Removal], _ risk: RemovalRisk, _ report: StatusReport
+    ) async throws(GyreError) {
         if let running = removals.first(where: { $0.record.liveness != .dead }) {
             let isAlive = running.record.liveness == .alive
             throw GyreError(
@@ -97,6 +99,7 @@ extension GyreClient {
                     + "so no node was removed",
                 try: "list only nodes that 'gyre status' shows as down")
         }
+        if !removals.isEmpty, let refusal = risk.refusal(of: removals.command) { throw GyreError(.badRequest, refusal) }
         let nodes = Set(removals.map(\.record.node))
         let removesOwner = report.members.contains { nodes.contains($0.record.node) && $0.ownedSlots > 0 }
         guard removesOwner else { return }

@@ -2,6 +2,7 @@ import GyreBase
 import GyreMembership
 package import GyreMessages
 import GyreRing
+import NIOCore
 
 /// The result of a request to replace a node.
 package struct Replacement: Sendable {
@@ -9,7 +10,7 @@ package struct Replacement: Sendable {
     package let isTakeover: Bool
     /// The partitions that have lost their last copy; nil if there are none.
     package let lost: LastCopies?
-    package let atRisk: PartitionsAtRisk
+    package let risk: RemovalRisk
     package let space: SpaceEstimate
 }
 
@@ -19,11 +20,13 @@ extension GyreClient {
     /// A running node hands over its data and leaves. A dead one is removed. If another owner is down too, no ring
     /// change could start, so `new` takes over from `old` instead.
     ///
-    /// - Throws: `badRequest` if a partition would lose its last copy or W owners, unless `isForced`.
+    /// - Throws: `badRequest` if a partition would lose its last copy or `RemovalRisk` refuses, unless `isForced`.
     package func replace(_ old: String, with new: String, isForced: Bool) async throws(GyreError) -> Replacement {
         let oldRecord = try await self.member(old)
         let newRecord = try await self.member(new)
-        let isDead = oldRecord.liveness == .dead
+        // The node that considers the old one dead must itself reach a majority.
+        let report = try await self.freshReport(until: .now() + self.amount(nil))
+        let isDead = report.members.contains { $0.record.node == oldRecord.node && $0.record.liveness == .dead }
         let lost = isDead ? try await self.lastCopies(of: [oldRecord.node]) : nil
         if let lost, !isForced {
             throw GyreError(.badRequest, lost.refusal(of: "gyre replace \(old) --with \(new)"))
@@ -31,9 +34,9 @@ extension GyreClient {
         let rings = try await self.rings()
         let replacement = Replacement(
             isTakeover: isDead && lost == nil && rings.needsTakeover(of: oldRecord, by: newRecord), lost: lost,
-            atRisk: rings.partitionsAtRisk(without: isDead ? [oldRecord.node] : []),
+            risk: rings.risk(ofRemoving: isDead ? [oldRecord.node] : [], seenBy: report),
             space: try rings.space(adding: [newRecord], removing: [oldRecord.node]))
-        if !isForced, let refusal = replacement.atRisk.refusal(of: "gyre replace \(old) --with \(new)") {
+        if !isForced, let refusal = replacement.risk.refusal(of: "gyre replace \(old) --with \(new)") {
             throw GyreError(.badRequest, refusal)
         }
         if replacement.isTakeover {

@@ -90,7 +90,7 @@ package struct RingPlan: Sendable {
     /// The names of the nodes that are down and are not removed by the plan. The change waits for them.
     package let awaited: [String]
     package let space: SpaceEstimate
-    package let atRisk: PartitionsAtRisk
+    package let risk: RemovalRisk
     package let unevenShares: UnevenShares
     /// The argument for `gyre commit`. It encodes the planned actions and identifies the ring that they apply to.
     package let hash: String
@@ -196,7 +196,8 @@ extension GyreClient {
     package func plan(_ actions: [RingAction]) async throws(GyreError) -> RingPlan {
         let status = try await self.gatherStatus()
         let ring = try await self.ringReport()
-        guard let first = status.reports.first, ring.state.version > 0 else {
+        let report = try await self.freshReport(until: .now() + self.amount(nil))
+        guard ring.state.version > 0 else {
             throw GyreError(.badRequest, "the cluster is still forming", try: "retry in a moment")
         }
         guard ring.state.next == nil else {
@@ -212,7 +213,7 @@ extension GyreClient {
             throw GyreError(.badRequest, lost.refusal(of: "gyre remove \(names)"))
         }
         do {
-            return try RingPlanner(rings: ClusterRings(status, ring.state), report: first, changed: changed).plan
+            return try RingPlanner(rings: ClusterRings(status, ring.state), report: report, changed: changed).plan
         } catch let error as GyreError {
             throw error
         } catch { throw GyreError(.badRequest, "the ring cannot be computed: \(ErrorText.text(of: error))") }
@@ -238,22 +239,23 @@ extension GyreClient {
 
     /// Carries out a plan.
     /// - Returns: the nodes that the plan's `remove` steps have removed.
-    /// - Throws: `badRequest` if the removals may lose acknowledged writes, unless `isForced`.
+    /// - Throws: `badRequest` if `RemovalRisk` refuses, unless `isForced`.
     package func commit(_ plan: RingPlan, isForced: Bool) async throws(GyreError) -> Set<NodeID> {
-        if !isForced, let refusal = plan.atRisk.refusal(of: "gyre commit \(plan.hash)") {
+        if !isForced, let refusal = plan.risk.refusal(of: "gyre commit \(plan.hash)") {
             throw GyreError(.badRequest, refusal)
         }
         let actions = plan.actions
         var removed: Set<NodeID> = []
         for (index, action) in actions.enumerated() {
             do throws(GyreError) {
-                var removesDeadNode = false
+                var isStepForced = isForced
                 if case .remove(let name) = action {
                     let record = try await self.member(name)
                     removed.insert(record.node)
-                    removesDeadNode = record.liveness == .dead
+                    // A plan never discards the data of a running node.
+                    isStepForced = isForced && record.liveness == .dead
                 }
-                try await self.change(action, isForced: removesDeadNode && plan.atRisk.count > 0)
+                try await self.change(action, isForced: isStepForced)
             } catch {
                 guard index > 0 else { throw error }
                 let done = actions[..<index].map(\.text).joined(separator: ", ")
@@ -339,7 +341,8 @@ private struct RingPlanner {
                 actions: actions, version: self.state.version, links: links, shares: self.shares(before, next, space),
                 seconds: estimate.seconds, belowDuring: during, belowAfter: below, zonesShared: shared,
                 owners: owners.count, replicas: replicas, awaited: awaited.map(\.name).sorted(), space: space,
-                atRisk: self.rings.partitionsAtRisk(without: gone), unevenShares: self.unevenShares(next), hash: hash)
+                risk: self.rings.risk(ofRemoving: gone, seenBy: self.report), unevenShares: self.unevenShares(next),
+                hash: hash)
         }
     }
 

@@ -7,10 +7,11 @@ package enum RingRequest: Hashable, Sendable {
     case report
     /// Admits a node that was started with the instruction to wait for `gyre join`.
     case join(NodeID)
-    /// Makes the node hand over its data and leave. With `isForced`, it leaves even if fewer than N owners remain.
+    /// Makes the node hand over its data and leave. With `isForced`, it leaves even if fewer than N owners remain, or
+    /// it cannot reach a majority.
     case leave(NodeID, isForced: Bool)
-    /// Permanently removes a dead node. With `isForced`, it is removed even if it is alive or fewer than N owners
-    /// remain.
+    /// Permanently removes a dead node. With `isForced`, it is removed even if it is alive, fewer than N owners
+    /// remain, or `RemovalRisk` refuses.
     case remove(NodeID, isForced: Bool)
     /// Makes the first node, which must not own partitions yet, join in place of the second.
     case takePlace(NodeID, of: NodeID)
@@ -89,6 +90,8 @@ extension StatusReport {
     package static let readsSetting = "setting_reads"
     /// Like `replicasSetting`, for W.
     package static let writesSetting = "setting_writes"
+    /// The counter that holds the smallest W of any bucket and member that the node knows.
+    package static let smallestWrites = "smallest_writes"
 
     /// The counter that holds the bytes per second that the node has fetched in the last 10 seconds.
     package static let transferRate = "transfer_recent_bytes_per_second"

@@ -140,7 +140,8 @@ package struct Node: ~Copyable {
         }
         let open = try Self.openTransactions(of: recovered)
         let regionDocument = try RegionDocument(recovered.regions, region: options.regions.name)
-        let me = me.describing(recovered, holdsFormat: options.holdsFormat, hasClusterID: clusterID != nil)
+        let me = me.publishingWrites(of: options.quorum)
+            .describing(recovered, holdsFormat: options.holdsFormat, hasClusterID: clusterID != nil)
         self.options = options
         self.now = now
         self.me = me.node

@@ -28,8 +28,8 @@ import Testing
 
     @Test(arguments: [
         (1, [3], "n4 has the last copy of 4 of 16 partitions (about 25% of all keys)"),
-        (2, [3], "lose an owner, and W is 1"),
-        (2, [1, 2, 3], "have the last copies of"), (3, [2, 3], nil),
+        (2, [3], "the smallest W of any bucket or node is 1"),
+        (2, [1, 2, 3], "have the last copies of"), (3, [3], nil),
         (3, [1, 2, 3], "n4, n2, n3 have the last copies of"),
     ])
     func theLastCopyGoesOnlyByForce(_ replicas: Int, _ dead: [Int], _ refusal: String?) throws {

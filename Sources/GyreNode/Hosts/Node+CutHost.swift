@@ -21,13 +21,7 @@ extension Node: CutHost {
         return CutMessage.RingStamp(version: state.version, hash: self.ring.hash)
     }
 
-    mutating func leastWrites() -> UInt8 {
-        var least = min(self.quorum.writes, self.ring.ownersPerPartition)
-        for record in self.buckets.table.records {
-            least = min(least, self.standardWrites(of: record.name.bytes).ofRead)
-        }
-        return UInt8(clamping: least)
-    }
+    func leastWrites() -> UInt8 { UInt8(clamping: min(self.smallestLocalWrites, self.ring.ownersPerPartition)) }
 
     mutating func noteBackupActivity() { self.clientJobs.noteBackup(at: self.now.instant) }
 }

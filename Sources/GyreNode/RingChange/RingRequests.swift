@@ -12,6 +12,7 @@ extension Node {
         if let subject = request.subject, subject != self.me {
             return self.pass(request, to: subject, target, timeout: timeout)
         }
+        if self.deferIfSuspect(request, target, timeout: timeout) { return }
         if let reason = self.objection(to: request) {
             return self.answer(target, .failed(.badRequest(reason)))
         }
@@ -190,7 +191,9 @@ extension Node {
             if let reason = self.noneLeft(without: node, owners) {
                 return "\(self.nameOf(node)) cannot leave: \(reason)"
             }
-            return isForced ? nil : self.tooFew(without: node, owners, "leave")
+            if isForced { return nil }
+            return self.refusal(of: "gyre leave \(self.argument(for: node))", removing: [])
+                ?? self.tooFew(without: node, owners, "leave")
         case .remove(let node, let isForced):
             return self.objection(toRemoving: node, isForced: isForced, owners: owners)
         case .takePlace(_, let old): return self.objection(toReplacing: old)
@@ -259,18 +262,12 @@ extension Node {
                 + "when it has finished; 'gyre status' shows what the rebuild is waiting for"
         }
         let command = "gyre remove \(self.argument(for: node))"
-        return self.lastCopies(of: node)?.refusal(of: command) ?? self.tooFew(without: node, owners, "remove")
-            ?? self.partitionsAtRisk(without: node)?.refusal(of: command)
-    }
-
-    /// The client checks this too, but only the node sees concurrent removals in order.
-    private func partitionsAtRisk(without node: NodeID) -> PartitionsAtRisk? {
-        guard self.isFormed else { return nil }
-        let holders = ReplicaHolders(
-            base: self.ringChange.baseRing, next: self.ringChange.nextRing, state: self.ringChange.state,
-            members: self.membership.members)
-        return PartitionsAtRisk(
-            of: [node], holders, partitionCount: self.options.partitionCount, writes: self.quorum.writes)
+        if let lost = self.lastCopies(of: node) { return lost.refusal(of: command) }
+        guard record.liveness == .dead else {
+            return "\(self.nameOf(node)) cannot be reached, but is not yet known to be down; "
+                + "try again when 'gyre status' shows it as down"
+        }
+        return self.refusal(of: command, removing: [node]) ?? self.tooFew(without: node, owners, "remove")
     }
 
     /// The nodes that the current ring change is waiting for at its present stage.
@@ -316,6 +313,7 @@ extension Node {
             ("transfer_partitions_gained", report.partitionsGained),
             ("transfer_partitions_missing", report.partitionsMissing),
             ("transfer_throttle", UInt64(self.exchanges.throttleLevel)),
+            (StatusReport.smallestWrites, UInt64(self.smallestWrites)),
         ] + self.fetchFigures + self.deadFigures() + self.unreachableFigures + self.settingFigures
     }
 

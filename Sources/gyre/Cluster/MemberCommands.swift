@@ -12,13 +12,13 @@ private func announce(_ text: String, json: Bool, _ fields: [(String, JSONText)]
 
 /// Prints the outcome of a removal or replacement, including any partitions that were lost with the node.
 private func announce(
-    _ text: String, lost: LastCopies?, atRisk: PartitionsAtRisk, json: Bool, _ fields: [(String, JSONText)]
+    _ text: String, lost: LastCopies?, risk: RemovalRisk, json: Bool, _ fields: [(String, JSONText)]
 ) {
     announce(
         text + (lost.map { "; \($0.outcome)" } ?? ""), json: json,
         fields + [
             ("partitions_lost", .integer(Int64(lost?.partitions ?? 0))),
-            ("partitions_at_risk", .integer(Int64(atRisk.count))),
+            ("partitions_at_risk", .integer(Int64(risk.partitions))),
         ])
 }
 
@@ -102,7 +102,8 @@ struct LeaveCommand: AsyncParsableCommand {
 
     @Argument(help: "Name or node ID of the node.") var name: String
     @Flag(help: "Show progress and wait until the node has left.") var wait = false
-    @Flag(help: "Proceed even if fewer than N nodes would remain (N is the number of replicas).") var force = false
+    @Flag(help: "Proceed even if fewer than N nodes would remain, or no majority of the nodes can be reached.")
+    var force = false
     @OptionGroup var space: SpaceFlag
     @OptionGroup var cluster: ClusterOptions
 
@@ -146,8 +147,9 @@ struct RemoveCommand: AsyncParsableCommand {
             them too. If that node will be back later, use 'gyre replace' instead, which copies the data at once. \
             This is no longer possible after a removal.
 
-            If a partition loses W or more owners, its keys may revert to older values. The command then requires \
-            --force, and --json counts these partitions in 'partitions_at_risk'.
+            An acknowledged write may exist on only W nodes. Removing W or more nodes therefore requires --force, \
+            and earlier ones count until their replicas are rebuilt. With --json, 'partitions_at_risk' is then not 0. \
+            The command also requires --force unless more than half of the nodes can be reached.
 
             For a node that is still running, use 'gyre leave', which moves its data first. A removed node cannot \
             rejoin with its old data. To use the machine again, start it with an empty data directory.
@@ -161,8 +163,8 @@ struct RemoveCommand: AsyncParsableCommand {
     @Flag(help: "Wait until the replicas have been rebuilt on other nodes.") var wait = false
     @Flag(
         help: """
-            Proceed even if a node is running, a partition loses its last copy or W owners, or fewer \
-            than N nodes would remain.
+            Proceed even if a node is not known to be down, a last copy or W nodes are lost, no majority of the \
+            nodes can be reached, or fewer than N nodes would remain.
             """)
     var force = false
     @OptionGroup var cluster: ClusterOptions
@@ -174,11 +176,9 @@ struct RemoveCommand: AsyncParsableCommand {
             let names = skipped.count == self.names.count ? self.names : self.names.filter { !skipped.contains($0) }
             var nodes: Set<NodeID> = []
             for name in names { nodes.insert(try await client.member(name).node) }
-            let rings = try await client.rings()
-            let atRisk = rings.partitionsAtRisk(without: nodes.sorted())
-            let space = try rings.space(removing: nodes.sorted())
-            let lost = try await client.remove(names, isForced: self.force)
-            warn(of: skipped.map { "\($0) was already removed" } + [atRisk.warning, space.warning])
+            let space = try await client.rings().space(removing: nodes.sorted())
+            let (lost, risk) = try await client.remove(names, isForced: self.force)
+            warn(of: skipped.map { "\($0) was already removed" } + [risk.warning, space.warning])
             try await RemovalWaiter(client: client, removed: nodes).wait()
             var text = RebuildSummary.removal(of: names)
             var rebuild = await Self.rebuild(client)
@@ -200,7 +200,7 @@ struct RemoveCommand: AsyncParsableCommand {
                 ("done", .bool(self.wait)),
             ]
             announce(
-                text, lost: lost, atRisk: atRisk, json: self.cluster.json,
+                text, lost: lost, risk: risk, json: self.cluster.json,
                 fields + (rebuild?.fields ?? RebuildSummary.unknownFields))
         }
     }
@@ -243,7 +243,8 @@ struct ReplaceCommand: AsyncParsableCommand {
     @Argument(help: "Name or node ID of the node to replace.") var old: String
     @Option(name: .customLong("with"), help: "Name or node ID of the new node.") var new: String
     @Flag(help: "Wait until the replacement is complete.") var wait = false
-    @Flag(help: "Proceed even if a partition loses its last copy or W owners.") var force = false
+    @Flag(help: "Proceed even if a last copy or W nodes are lost, or no majority of the nodes can be reached.")
+    var force = false
     @OptionGroup var cluster: ClusterOptions
 
     func run() async throws {
@@ -252,7 +253,7 @@ struct ReplaceCommand: AsyncParsableCommand {
             let old = oldRecord.node
             let new = try await client.member(self.new).node
             let replacement = try await client.replace(self.old, with: self.new, isForced: self.force)
-            warn(of: [replacement.atRisk.warning, replacement.space.warning])
+            warn(of: [replacement.risk.warning, replacement.space.warning])
             if oldRecord.liveness == .dead, !replacement.isTakeover {
                 try await RemovalWaiter(client: client, removed: [old]).wait()
             }
@@ -268,7 +269,7 @@ struct ReplaceCommand: AsyncParsableCommand {
             announce(
                 self.wait
                     ? "\(self.new) has replaced \(self.old)" : "\(self.new) is replacing \(self.old)",
-                lost: replacement.lost, atRisk: replacement.atRisk, json: self.cluster.json,
+                lost: replacement.lost, risk: replacement.risk, json: self.cluster.json,
                 [("old", .text(self.old)), ("new", .text(self.new)), ("done", .bool(self.wait))])
         }
     }

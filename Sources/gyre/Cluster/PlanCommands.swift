@@ -99,7 +99,7 @@ struct PlanCommand: AsyncParsableCommand {
         ].compactMap { $0 }
         // The hash stays the last word, because scripts read it from there.
         var flag = plan.space.tooSmall.isEmpty || plan.onlyRemoves ? "" : "--ignore-space "
-        if plan.atRisk.count > 0 { flag += "--force " }
+        if plan.risk.mayLoseWrites { flag += "--force " }
         return table.lines + [""] + shares.lines + [shareLegend, ""] + summary + plan.warnings.map { "warning: \($0)" }
             + ["to apply this plan, run: gyre commit \(flag)\(plan.hash)"]
     }
@@ -118,7 +118,7 @@ struct PlanCommand: AsyncParsableCommand {
             ("below_n_during", .integer(Int64(plan.belowDuring))), ("below_n_after", .integer(Int64(plan.belowAfter))),
             ("zones_shared_after", .integer(Int64(plan.zonesShared))), ("nodes", .list(shares)),
             ("notes", JSONText(notes: note)), ("waiting_for", .list(plan.awaited.map(JSONText.text))),
-            ("partitions_at_risk", .integer(Int64(plan.atRisk.count))),
+            ("partitions_at_risk", .integer(Int64(plan.risk.partitions))),
             ("warnings", .list(plan.warnings.map(JSONText.text))),
             (
                 "links",
@@ -136,7 +136,7 @@ struct PlanCommand: AsyncParsableCommand {
 
 extension RingPlan {
     fileprivate var warnings: [String] {
-        var warnings = [self.space.warning, self.atRisk.warning, self.unevenShares.text].compactMap { $0 }
+        var warnings = [self.space.warning, self.risk.warning, self.unevenShares.text].compactMap { $0 }
         if !self.awaited.isEmpty, let removal = self.actions.first(where: { $0 == .remove($0.name) }) {
             warnings.append(
                 "to copy the data of \(removal.name) while another node is down, start a new node with --hold and run "
@@ -152,7 +152,8 @@ struct CommitCommand: AsyncParsableCommand {
         commandName: "commit", abstract: "Apply a plan from 'gyre plan', unless the ring has changed since.")
 
     @Argument(help: "The plan hash from the last line of 'gyre plan'.") var hash: String
-    @Flag(help: "Proceed even if a partition loses W or more owners.") var force = false
+    @Flag(help: "Proceed even if W or more nodes are lost, or no majority of the nodes can be reached.")
+    var force = false
     @OptionGroup var space: SpaceFlag
     @OptionGroup var cluster: ClusterOptions
 
@@ -161,7 +162,7 @@ struct CommitCommand: AsyncParsableCommand {
             let plan = try await client.plan(hash: self.hash)
             if !plan.onlyRemoves { try self.space.check(plan.space) }
             let removed = try await client.commit(plan, isForced: self.force)
-            warn(of: [plan.onlyRemoves ? plan.space.warning : nil, plan.atRisk.warning])
+            warn(of: [plan.onlyRemoves ? plan.space.warning : nil, plan.risk.warning])
             if !removed.isEmpty { try await RemovalWaiter(client: client, removed: removed).wait() }
             StandardStreams.writeLine(
                 self.cluster.json

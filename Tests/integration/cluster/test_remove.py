@@ -14,8 +14,12 @@ def start(cluster, count, **options):
     return nodes
 
 
+def rows(node):
+    return node.json("status")["nodes"]
+
+
 def states(node):
-    return {member["name"]: member["state"] for member in node.json("status")["nodes"]}
+    return {member["name"]: member["state"] for member in rows(node)}
 
 
 def stop(nodes, count):
@@ -126,21 +130,53 @@ def test_several_nodes_are_checked_before_any_is_removed(cluster):
     assert_rebuilt(nodes)
 
 
-def test_a_plan_that_removes_w_owners_is_committed_only_with_force(cluster):
+def test_a_plan_that_removes_w_nodes_is_committed_only_with_force(cluster):
     nodes = start(cluster, 5)
     stop(nodes, 2)
     *_, flag, plan = nodes[0].gyre("plan", "remove", "n4", "remove", "n5").stdout.split()
-    assert "lose 2 or more owners" in nodes[0].gyre("commit", plan, code=64).stderr
+    assert "loses the data of 2 nodes" in nodes[0].gyre("commit", plan, code=64).stderr
     assert "removed" not in states(nodes[0]).values()
     nodes[0].gyre("commit", flag, plan)
     assert_rebuilt(nodes)
 
 
 def test_the_nodes_that_remain_are_counted_for_the_whole_set(cluster):
-    nodes = start(cluster, 4)
+    nodes = start(cluster, 5, replicas=4, writes=3)
     stop(nodes, 2)
-    error = refusal(nodes[0], "n3", "n4")
-    assert "only 2 nodes would remain" in error and "gyre remove n3 n4 --force" in error
+    error = refusal(nodes[0], "n4", "n5")
+    assert "only 3 nodes would remain" in error and "gyre remove n4 n5 --force" in error
+
+
+def test_half_of_the_nodes_cannot_change_the_members(cluster):
+    """To the first two nodes, this is the same as a network partition."""
+    nodes = start(cluster, 4)
+    add_held_node(nodes)
+    stop(nodes[:4], 2)
+    plan = nodes[0].json("plan", "join", "n5", "remove", "n4")["hash"]
+    for words in ["remove", "n4"], ["leave", "n2"], ["replace", "n4", "--with", "n5"], ["commit", plan]:
+        assert "only 2 of 4 nodes can be reached" in nodes[0].gyre(*words, admin=True, code=64).stderr
+    assert [states(nodes[0])[name] for name in ("n2", "n4", "n5")] == [states(nodes[0])["n1"], "down", "joining"]
+    nodes[0].gyre("remove", "n4", "--force")
+    assert states(nodes[0])["n4"] == "removed"
+
+
+@pytest.mark.parametrize("source", ["bucket", "node"])
+def test_the_smallest_w_decides_whether_a_removal_needs_force(cluster, source):
+    nodes = start(cluster, 4)
+    if source == "bucket":
+        nodes[0].gyre("bucket", "set", "logs", "w=1")
+    else:
+        nodes[3].restart(writes=1)
+    until(lambda: all(row["counters"] and row["counters"].get("smallest_writes", 1) == 1 for row in rows(nodes[0])), "all know the W")
+    stop(nodes, 1)
+    assert "the smallest W of any bucket or node is 1" in refusal(nodes[0], "n4")
+
+
+def test_a_node_is_not_removed_before_it_is_declared_dead(cluster):
+    nodes = start(cluster, 4)
+    nodes[3].kill()
+    until(lambda: nodes[0].gyre("remove", "n4", code=None).code == 0, "n4 is removed")
+    assert any("node n4 is down" in node.log() for node in nodes[:3])
 
 
 def test_data_loss_is_judged_for_the_whole_set(cluster):

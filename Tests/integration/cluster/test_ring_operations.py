@@ -124,13 +124,13 @@ def test_a_dead_node_is_replaced_while_another_is_down(cluster):
     assert_kept(new)
 
 
-def test_removing_w_owners_of_a_partition_needs_force(cluster):
+def test_removing_w_nodes_needs_force(cluster):
     nodes = start(cluster, 5)
     stop(nodes, nodes[3], nodes[4])
     assert nodes[0].json("plan", "remove", "n4")["partitions_at_risk"] == 0
     plan = nodes[0].json("plan", "remove", "n4", "remove", "n5")
-    warning = f"{plan['partitions_at_risk']} of 64 partitions lose 2 or more owners"
-    assert plan["partitions_at_risk"] > 0 and plan["warnings"][0].startswith(warning)
+    warning = "the cluster loses the data of 2 nodes"
+    assert plan["partitions_at_risk"] == 64 and plan["warnings"][0].startswith(warning)
     assert "'gyre replace n4 --with NEW' instead" in nodes[0].gyre("plan", "remove", "n4").stdout
     assert "warning" not in nodes[0].gyre("remove", "n4").stderr
     assert warning in nodes[0].gyre("remove", "n5", code=64).stderr
@@ -139,11 +139,11 @@ def test_removing_w_owners_of_a_partition_needs_force(cluster):
     assert (result.json()["nodes"], result.json()["partitions_at_risk"]) == (["n5"], plan["partitions_at_risk"])
 
 
-def test_concurrent_removals_leave_n_nodes(cluster):
-    nodes = start(cluster, 4)
-    stop(nodes, nodes[2], nodes[3])
+def test_concurrent_removals_are_counted_together(cluster):
+    nodes = start(cluster, 5)
+    stop(nodes, nodes[3], nodes[4])
     results = together(
-        lambda: nodes[0].gyre("remove", "n3", admin=True, code=None), lambda: nodes[1].gyre("remove", "n4", admin=True, code=None)
+        lambda: nodes[0].gyre("remove", "n4", admin=True, code=None), lambda: nodes[1].gyre("remove", "n5", admin=True, code=None)
     )
     assert sorted(result.code for result in results) == [0, 64]
 

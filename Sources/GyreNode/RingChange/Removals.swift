@@ -1,0 +1,78 @@
+import GyreBase
+import GyreMembership
+import GyreMessages
+import GyreRing
+
+/// A member publishes its `--writes`, so that the others know while it is down how many copies its writes may have.
+extension MemberRecord {
+    private static let writesLabel = "writes"
+    private static let defaultWrites = "majority"
+
+    /// Returns this record with the W of `settings`.
+    func publishingWrites(of settings: Quorum) -> MemberRecord {
+        let value = settings.given.contains(.writes) ? "\(settings.writes)" : Self.defaultWrites
+        var record = self
+        record.labels.removeAll { $0.name == Self.writesLabel }
+        record.labels.append(MemberLabel(name: Self.writesLabel, value: value))
+        record.labels.sort()
+        return record
+    }
+
+    /// The member's default W in a ring with this N. It is 1 if the member has not published its setting.
+    fileprivate func writes(replicas: Int) -> Int {
+        let value = self.labels.first { $0.name == Self.writesLabel }?.value
+        let setting = value == Self.defaultWrites ? nil : max(1, value.flatMap { Int($0) } ?? 1)
+        return RingOptions.quorumSize(setting: setting, replicas: replicas)
+    }
+}
+
+/// The checks that keep a removal from losing acknowledged writes (docs/internals/ring.md#removals).
+extension Node {
+    /// The part of its timeout that a deferred removal keeps for its refusal.
+    private static let refusalTime = TimeSpan.milliseconds(300)
+
+    /// The smallest W of any bucket and member, including members that are down. Every acknowledged write is on at
+    /// least this many nodes, unless its request asked for fewer.
+    var smallestWrites: Int {
+        let replicas = min(self.quorums.read.replicas, self.quorums.other.replicas)
+        let members = self.membership.members.filter { $0.state != .removed }
+        return members.reduce(self.smallestLocalWrites) { min($0, $1.writes(replicas: replicas)) }
+    }
+
+    /// The smallest W of any bucket, for the writes that this node coordinates.
+    var smallestLocalWrites: Int {
+        var smallest = Quorum.replicasMax
+        for quorum in [self.quorums.read, self.quorums.other] {
+            smallest = min(smallest, quorum.writes)
+            for record in self.buckets.table.records {
+                let sizes = quorum.sizes(record.properties.writes, .standard, standard: quorum.writes)
+                smallest = min(smallest, sizes?.all ?? quorum.writes)
+            }
+        }
+        return smallest
+    }
+
+    /// The refusal of `command`, which gives up the data of `gone`; nil if it needs no `--force`.
+    ///
+    /// The client checks this too, but only the node sees concurrent removals in order.
+    func refusal(of command: String, removing gone: [NodeID]) -> String? {
+        guard self.isFormed else { return nil }
+        let holders = ReplicaHolders(
+            base: self.ringChange.baseRing, next: self.ringChange.nextRing, state: self.ringChange.state,
+            members: self.membership.members)
+        let risk = RemovalRisk(of: gone, holders, writes: self.smallestWrites, isReachable: { self.isReachable($0) })
+        return risk.refusal(of: command)
+    }
+
+    /// Retries the removal of a suspect at the next tick, and returns whether it will. The operator may have seen the
+    /// node as down in the report of a member that declared it dead a moment earlier.
+    mutating func deferIfSuspect(_ request: RingRequest, _ target: ReplyTarget, timeout: TimeSpan) -> Bool {
+        guard case .remove(let node, isForced: false) = request, let record = self.membership.record(of: node),
+            record.liveness == .suspect, record.state != .removed, !self.isNoMember, timeout > Self.refusalTime,
+            self.early.count < EarlyRequest.countMax
+        else { return false }
+        let deadline = self.now.instant.advanced(by: min(timeout, self.options.timeoutMost))
+        self.early.append(EarlyRequest(target: target, request: .admin(.ring(request)), trace: nil, deadline: deadline))
+        return true
+    }
+}
