@@ -101,8 +101,10 @@ package final class RedisService {
     package var notificationSetting: String { self.notifications.setting.text }
     /// Whether any client in the cluster is known to have a subscription.
     package var hasSubscribers: Bool { !self.subscriptions.isEmpty }
-    /// How many clients of the cluster get a message on this channel.
-    package func subscribers(of channel: ByteBuffer) -> Int { self.subscriptions.receivers(of: channel) }
+    /// The number of subscribers with which a `PUBLISH` on this channel replies.
+    package func subscribers(of channel: ByteBuffer, forClusterClient: Bool) -> Int {
+        self.subscriptions.receivers(of: channel, forClusterClient: forClusterClient)
+    }
 
     /// Whether the node answers Redis Cluster clients.
     package var isClusterNode: Bool { self.clusterSupport != .off }

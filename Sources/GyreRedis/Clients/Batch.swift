@@ -10,7 +10,7 @@ final class Batch: Work {
         case script(Script)
         case listing(TransactionListing)
         /// A `PUBLISH`, whose message is sent after the commit.
-        case publish(ByteBuffer, channel: ByteBuffer)
+        case publish(ByteBuffer, channel: ByteBuffer, isClusterClient: Bool)
         /// A command about the connection or the server, which runs after the commit.
         case later(Command, Arguments)
         /// A command with invalid arguments, and its error reply.
@@ -201,9 +201,9 @@ final class Batch: Work {
             let count = self.consecutiveScriptCount(withinCommand: took >= Self.turnMost)
             return .paused { self.runScripts(count, in: $0) }
         case .listing(let initial): return self.advance(self.listing.take() ?? initial, in: &transaction)
-        case .publish(let message, let channel):
+        case .publish(let message, let channel, let isClusterClient):
             transaction.messages.append((message, channel))
-            reply = .count(self.service.subscribers(of: channel))
+            reply = .count(self.service.subscribers(of: channel, forClusterClient: isClusterClient))
         case .later: reply = .null
         case .refused(let refusal): reply = refusal
         }

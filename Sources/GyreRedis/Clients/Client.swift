@@ -220,14 +220,17 @@ package final class Client {
                     self.service), isExec: false,
                 bytes: arguments.keptBytes)
         case .publish:
-            let (service, channel) = (self.service, try Channel.target(of: arguments))
+            let service = self.service
+            let channel = try Channel.target(of: arguments)
+            let isClusterClient = self.state.isClusterClient
             func publish() -> Reply {
                 defer { service.publish(arguments[2], on: channel) }
-                return .count(service.subscribers(of: channel))
+                return .count(service.subscribers(of: channel, forClusterClient: isClusterClient))
             }
             guard self.pipeline.isEmpty else {
                 // A subscriber must get the reply before its own message, so its `PUBLISH` cannot join a `Batch`.
-                let part: Batch.Part? = self.isSubscribed ? nil : .publish(arguments[2], channel: channel)
+                let part: Batch.Part? =
+                    self.isSubscribed ? nil : .publish(arguments[2], channel: channel, isClusterClient: isClusterClient)
                 return self.enter(KeyAccess(.publish, []), .other, bytes: arguments.keptBytes, joins: part) {
                     $0(publish())
                 }
@@ -297,17 +300,18 @@ package final class Client {
         return .put(put)
     }
 
-    /// Returns a job that records the flush in the audit log and then deletes all keys of the buckets.
-    func flush(_ buckets: [ByteBuffer]) -> Command.Job {
+    /// Returns a job that records the flush in the audit log and then deletes the keys of the buckets. `blocks`
+    /// restricts it as it does a `Listing`.
+    func flush(_ buckets: [ByteBuffer], blocks: Set<Int>? = nil) -> Command.Job {
         for bucket in buckets { self.written.note(flushOf: bucket) }
         return { [connection = self.connection, service = self.service] done in
             if buckets.contains(where: { Database.buckets.contains($0) }) { service.changeReporter.report(.flush) }
-            guard let connection else { return Flush.begin(buckets, service, done) }
+            guard let connection else { return Flush.begin(buckets, blocks: blocks, service, done) }
             connection.audit(flushOf: buckets) { failure in
                 if let failure {
                     done(.error("ERR \(failure)"))
                 } else {
-                    Flush.begin(buckets, service, done)
+                    Flush.begin(buckets, blocks: blocks, service, done)
                 }
             }
         }

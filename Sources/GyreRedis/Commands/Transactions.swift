@@ -12,7 +12,8 @@ enum Transactions {
 
     static let watch = Command.client("watch", arity: -2, [Self.flags, .notQueued], keys: .all) { arguments, client in
         guard client.state.queue == nil else { throw ReplyError("ERR WATCH inside MULTI is not allowed") }
-        let (watch, new) = (client.watch, try client.watch.add(arguments.from(1), in: client.state.bucket))
+        let watch = client.watch
+        let new = try watch.add(arguments.from(1), in: client.state.bucket)
         client.service.traffic.note(new, isWrite: false)
         client.enter(KeyAccess(.read, new), .get, bytes: arguments.keptBytes, values: new.count) { done in
             client.service.readHeads(new) {
@@ -170,7 +171,9 @@ extension Client {
                     return .script(
                         try Script(
                             arguments, kind, isReadOnly: command.flags.contains(.readOnly), state, listing: blocks))
-                case .publish: return .publish(arguments[2], channel: try Channel.target(of: arguments))
+                case .publish:
+                    let channel = try Channel.target(of: arguments)
+                    return .publish(arguments[2], channel: channel, isClusterClient: state.isClusterClient)
                 case .server where hasKeys:
                     return .listing(try TransactionListing(command, arguments, in: state.bucket, blocks: blocks))
                 case .client, .server: return .later(command, arguments)
@@ -192,11 +195,13 @@ extension Client {
     func enter(_ batch: Batch, isExec: Bool, bytes: Int) {
         batch.rememberScripts()
         let operation: OperationKind = batch.hasScript ? .other : .put
-        let (values, bucket) = (max(1, batch.names.count), batch.names.first?.bucket)
+        let values = max(1, batch.names.count)
+        let bucket = batch.names.first?.bucket
         guard let pending = self.admit(batch.access, operation, bytes: bytes, values: values, in: bucket) else {
             return
         }
-        let (hasLater, delaysMessages) = (batch.hasLater, self.delayMessages())
+        let hasLater = batch.hasLater
+        let delaysMessages = self.delayMessages()
         // Commands that run after the commit may change the client's state, and their replies must follow directly.
         if hasLater { self.isPaused = true } else if delaysMessages { pending.releasesMessages = true }
         self.schedule(

@@ -243,8 +243,14 @@ final class Subscriptions {
     // MARK: - Cluster-wide counts
 
     /// Returns how many subscribers receive a message on a channel, by its name or by a pattern.
-    func receivers(of channel: ByteBuffer) -> Int {
-        self.patterns(matching: channel).matching.reduce(self.count(of: channel)) { $0 + $1.1.count }
+    ///
+    /// Redis Cluster counts only the subscribers of the publisher's node. It keeps all subscribers of a shard channel on
+    /// that node, so those are counted everywhere.
+    func receivers(of channel: ByteBuffer, forClusterClient: Bool) -> Int {
+        let isLocal = forClusterClient && !Channel.isShard(channel)
+        func count(_ entry: Entry) -> Int { isLocal ? entry.clients.count : entry.count }
+        let byName = self.channels[channel].map(count) ?? 0
+        return self.patterns(matching: channel).matching.reduce(byName) { $0 + count($1.1) }
     }
 
     func count(of channel: ByteBuffer) -> Int { self.channels[channel]?.count ?? 0 }

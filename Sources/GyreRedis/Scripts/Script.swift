@@ -46,6 +46,7 @@ package struct Script: Sendable {
     let isReadOnly: Bool
     /// See `Listing.blocks`.
     let listedBlocks: Set<Int>?
+    let isClusterClient: Bool
 
     init(_ arguments: Arguments, _ kind: Kind, isReadOnly: Bool, _ state: ClientState, listing blocks: Set<Int>?)
         throws(ReplyError)
@@ -68,6 +69,7 @@ package struct Script: Sendable {
         self.keys = (3..<3 + Int(count)).map { arguments[$0] }
         self.arguments = arguments.from(3 + Int(count))
         self.listedBlocks = blocks
+        self.isClusterClient = state.isClusterClient
         (self.version, self.bucket, self.isReadOnly) = (state.version, state.bucket, isReadOnly)
     }
 

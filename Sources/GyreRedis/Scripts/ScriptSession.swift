@@ -13,8 +13,8 @@ package protocol ScriptWorld {
     func read(_ names: [ObjectName]) -> Result<[KeyState], Failure>
     /// Fetches a page of names.
     func list(_ request: ListRequest) -> ClientResponse
-    /// How many clients get a message on this channel.
-    func subscribers(of channel: ByteBuffer) -> Int
+    /// The number of subscribers with which a `PUBLISH` on this channel replies.
+    func subscribers(of channel: ByteBuffer, forClusterClient: Bool) -> Int
     /// Reserves node memory until the script has ended. Returns false if there is no room.
     func reserve(_ bytes: Int) -> Bool
 }
@@ -275,6 +275,6 @@ package final class ScriptSession: @unchecked Sendable {
             throw ReplyError(limit: "ERR a script can publish at most \(Self.bytesMax >> 20) MiB")
         }
         self.transaction.messages.append((message, channel))
-        return .count(world.subscribers(of: channel))
+        return .count(world.subscribers(of: channel, forClusterClient: self.script.isClusterClient))
     }
 }

@@ -122,8 +122,9 @@ extension ScriptTask: ScriptWorld {
         self.wait { $0.ask(.list(request), timeout: $0.limits.respUpdateTimeout, then: $2) } ?? .failed(.notMember)
     }
 
-    func subscribers(of channel: ByteBuffer) -> Int {
-        self.hasSubscribers ? self.wait { $2($0.redis.subscribers(of: channel)) } ?? 0 : 0
+    func subscribers(of channel: ByteBuffer, forClusterClient: Bool) -> Int {
+        guard self.hasSubscribers else { return 0 }
+        return self.wait { $2($0.redis.subscribers(of: channel, forClusterClient: forClusterClient)) } ?? 0
     }
 
     func reserve(_ bytes: Int) -> Bool {

@@ -173,6 +173,24 @@ def test_each_key_is_listed_counted_and_announced_once(cluster):
             assert subscriber("PING") == ["pong", ""]
 
 
+def test_flushes_and_subscriber_counts_are_those_of_one_node(cluster):
+    nodes = cluster(4, partitions=16, resp_cluster="redirect")
+    agreed_map(nodes)
+    clients = [node.client() for node in nodes]
+    with redis_py(nodes[0]) as python:
+        for key in KEYS[:60]:
+            python.sadd(key, "member")
+        sizes = [client("DBSIZE") for client in clients]
+        assert all(sizes) and clients[0]("FLUSHALL") == "OK"
+        assert [client("DBSIZE") for client in clients] == [0, *sizes[1:]]
+        assert python.flushall() and python.keys(target_nodes=python.PRIMARIES) == []
+
+    subscriber = nodes[0].client()
+    assert subscriber("SUBSCRIBE", "news")[0] == "subscribe"
+    for words in ["PUBLISH", "news", "hello"], ["EVAL", "return redis.call('PUBLISH', 'news', 'hello')", 0]:
+        assert [client(*words) for client in clients] == [1, 0, 0, 0]
+
+
 def test_the_mode_without_redirections_is_refused(tmp_path):
     result = gyre("serve", "--check", "--name", "n1", "--data", tmp_path, "--resp", "127.0.0.1:0", "--resp-cluster", "on", code=64)
     assert "--resp-cluster must be redirect (with hash tags" in result.stderr

@@ -20,7 +20,9 @@ extension SimRedisHost {
         func lacksRecord(of name: ObjectName) -> Bool { self.mayRead && self.host.lacksRecord(of: name) }
         func read(_ names: [ObjectName]) -> Result<[KeyState], Failure> { .failure(.overloaded) }
         func list(_ request: ListRequest) -> ClientResponse { .failed(.overloaded) }
-        func subscribers(of channel: ByteBuffer) -> Int { self.host.service.subscribers(of: channel) }
+        func subscribers(of channel: ByteBuffer, forClusterClient: Bool) -> Int {
+            self.host.service.subscribers(of: channel, forClusterClient: forClusterClient)
+        }
         func reserve(_ bytes: Int) -> Bool { true }
     }
 
