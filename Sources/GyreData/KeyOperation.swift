@@ -36,6 +36,7 @@ extension KeyOperation {
                 var marks = ListMarks(for: members, rights: rights, rule: rule, seed: random.next())
                 change.apply(toList: &members, marks: &marks)
             } else {
+                try change.checkTypedFields(of: members, at: key.now)
                 try change.apply(to: &members, at: key.now)
             }
             try Failure.on { () throws(KeyError) in try key.change(members.kind) { $0 = members } }
@@ -60,6 +61,20 @@ extension CollectionChange {
                     + "put fields in a hash, set scores in a sorted set, and append elements to a list")
         }
         return members
+    }
+
+    /// Refuses to overwrite or remove a register through the name of a counter, or the reverse.
+    fileprivate func checkTypedFields(of hash: Collection, at now: UInt64) throws(Failure) {
+        for field in self.typedFields {
+            guard let value = hash.value(of: field.name, at: now) else { continue }
+            let isCounter = hash.isNumber(field.name) && Counter.number(value) != nil
+            guard isCounter != field.isCounter else { continue }
+            let name = String(buffer: field.name).prefix(100)
+            let stored = "'\(name)_\(isCounter ? "counter" : "register")'"
+            throw .badRequest(
+                "'\(name)_\(field.isCounter ? "counter" : "register")' would be stored in the same hash field as "
+                    + "\(stored); use another name, or remove \(stored) first")
+        }
     }
 
     /// Applies the edits to a set, a hash or a sorted set.

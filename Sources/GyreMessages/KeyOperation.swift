@@ -26,6 +26,9 @@ package struct CollectionChange: Hashable, Sendable {
     package var seen: VersionVector?
     /// Whether the reply lists the members after the change.
     package var returnsMembers: Bool
+    /// The change is refused if one of these fields of a hash is stored with the other type. Only the node's own HTTP
+    /// listener sets them, so they have no encoding.
+    package var typedFields: [TypedField] = []
 
     package init(
         kind: Collection.Kind? = nil, edits: [MemberEdit], seen: VersionVector? = nil, returnsMembers: Bool = false
@@ -34,6 +37,17 @@ package struct CollectionChange: Hashable, Sendable {
         self.edits = edits
         self.seen = seen
         self.returnsMembers = returnsMembers
+    }
+}
+
+/// A field of a hash that a Riak map uses either as a counter or as a register.
+package struct TypedField: Hashable, Sendable {
+    package let name: ByteBuffer
+    package let isCounter: Bool
+
+    package init(_ name: ByteBuffer, isCounter: Bool) {
+        self.name = name
+        self.isCounter = isCounter
     }
 }
 

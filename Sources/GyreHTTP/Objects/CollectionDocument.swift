@@ -11,8 +11,8 @@ struct CollectionDocument {
 
     /// The requested change. Removals are applied first, and affect only what the client has seen.
     private(set) var change: CollectionChange
-    /// The top-level registers and counters that the change uses, with the type that each stored field must have.
-    private var sharedFields: [ByteBuffer: MapField] = [:]
+    /// The names in `change.typedFields`.
+    private var typedNames: Set<ByteBuffer> = []
     private let type: DataType
     private var bytes = 0
 
@@ -34,27 +34,11 @@ struct CollectionDocument {
         }
     }
 
-    /// Whether `check(against:at:)` can refuse the change.
-    var dependsOnStoredTypes: Bool { !self.sharedFields.isEmpty }
-
-    /// Refuses to overwrite or remove a register through the name of a counter, or the reverse.
-    func check(against hash: Collection, at now: UInt64) throws(Refusal) {
-        for (key, field) in self.sharedFields {
-            guard let value = hash.value(of: key, at: now) else { continue }
-            let stored: MapField = hash.isNumber(key) && Counter.number(value) != nil ? .counter : .register
-            guard stored != field else { continue }
-            let name = String(buffer: key).prefix(100)
-            throw .badRequest(
-                "'\(name)\(field.rawValue)' would be stored in the same hash field as '\(name)\(stored.rawValue)'",
-                try: "use another name, or remove '\(name)\(stored.rawValue)' first")
-        }
-    }
-
-    /// Notes the type of a field. After a removal in the same document, an update may choose either type.
+    /// Notes the type of a top-level field. After a removal in the same document, an update may choose either type.
     private mutating func expect(_ field: MapField, at key: String) {
         let bytes = ByteBuffer(string: key)
-        guard key.utf8.first != 0, self.sharedFields[bytes] == nil else { return }
-        self.sharedFields[bytes] = field
+        guard key.utf8.first != 0, self.typedNames.insert(bytes).inserted else { return }
+        self.change.typedFields.append(TypedField(bytes, isCounter: field == .counter))
     }
 
     /// Adds the edit that `make` builds for the member with that name.

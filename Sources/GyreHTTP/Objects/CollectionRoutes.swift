@@ -27,13 +27,7 @@ extension ObjectRoutes {
     ) async throws(Refusal) -> Answer {
         let (document, reservedBytes) = try JSONBody.large(body, in: memory)
         defer { memory.give(reservedBytes) }
-        let update = try CollectionDocument(type, document, of: request.name)
-        if update.dependsOnStoredTypes {
-            var key = try await self.readKey(request)
-            try type.check(key)
-            try update.check(against: Refusal.on { () throws(KeyError) in try key.collection(type.kind) }, at: key.now)
-        }
-        var change = update.change
+        var change = try CollectionDocument(type, document, of: request.name).change
         change.returnsMembers = request.returnsBody
         let outcome = try await self.apply(.change(change), to: request, takesLock: true)
         guard case .changed(let context, let listing) = outcome else { throw Self.unexpectedResponse }
