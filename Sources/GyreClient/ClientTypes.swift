@@ -79,7 +79,7 @@ public struct Sibling: Hashable, Sendable {
     /// The unique identifier of the put that wrote the value. It consists of a node and a counter.
     public let dot: String
     /// The type of the collection that `value` encodes; nil for an ordinary value.
-    let collectionKind: StoredCollection.Kind?
+    package let collectionKind: StoredCollection.Kind?
     let reader: Reader
 
     /// The decoder of the client that read a sibling. It does not take part in comparisons.

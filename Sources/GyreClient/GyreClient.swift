@@ -1,5 +1,6 @@
 package import GyreBase
 import GyreCausality
+import GyreData
 import GyreMembership
 package import GyreMessages
 public import Logging
@@ -326,16 +327,19 @@ public final class GyreClient: Sendable {
         .nanoseconds(max(0, (timeout ?? self.options.timeout).span.nanoseconds))
     }
 
-    /// Builds the metadata that is stored with a value. Throws if it exceeds a size limit.
+    /// Builds the metadata that is stored with a value. Throws if it is reserved or exceeds a size limit.
     static func metadata(_ contentType: String, _ fields: [UserMetadata]) throws(GyreError) -> VersionMetadata {
+        let metadata: VersionMetadata
         do throws(DecodeError) {
-            return try VersionMetadata(
+            metadata = try VersionMetadata(
                 contentType: ByteBuffer(string: contentType),
                 fields: fields.map { MetadataField(name: $0.name, value: $0.value) }
             )
         } catch {
             throw GyreError(.badRequest, "the content type or the metadata exceeds a size limit")
         }
+        if let objection = metadata.objectionToUserValue { throw GyreError(objection) }
+        return metadata
     }
 
     /// Builds an object name from strings. Throws if the bucket or the key is empty or too long.

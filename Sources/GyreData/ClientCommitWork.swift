@@ -1,5 +1,5 @@
 import GyreBase
-import GyreCausality
+package import GyreCausality
 package import GyreMessages
 import NIOCore
 
@@ -33,10 +33,7 @@ private final class ClientCommitWork: Work {
         for write in commit.writes {
             guard let value = write.value else { continue }
             guard value.readableBytes <= valueBytesMax else { return .tooLarge(limit: UInt64(valueBytesMax)) }
-            let hasControls = write.metadata.fields.contains { $0.name.readableBytesView.first == 0 }
-            guard !hasControls, Collection.Kind(write.metadata) == nil else {
-                return .badRequest("the content type or a metadata field name is reserved for internal use")
-            }
+            if let objection = write.metadata.objectionToUserValue { return objection }
         }
         return nil
     }
@@ -87,5 +84,17 @@ private final class ClientCommitWork: Work {
         case .key, .abandoned: .badRequest("a key of the transaction cannot be written; nothing was changed")
         case .notAtomic: .notAtomic
         }
+    }
+}
+
+extension VersionMetadata {
+    /// The reason why a user's value cannot be stored with this metadata, or nil if it can. Nodes would otherwise
+    /// interpret the value as an internal encoding.
+    package var objectionToUserValue: Failure? {
+        if Collection.Kind(self) != nil {
+            return .badRequest("the content type '\(String(buffer: self.contentType))' is reserved for collections")
+        }
+        guard self.fields.contains(where: { $0.name.readableBytesView.first == 0 }) else { return nil }
+        return .badRequest("metadata field names that begin with a zero byte are reserved for internal use")
     }
 }

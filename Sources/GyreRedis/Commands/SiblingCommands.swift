@@ -114,8 +114,10 @@ enum SiblingCommands {
     }
 
     private static func sibling(_ version: Version, withTTLAt now: WallTime?) -> Reply {
+        // The value of a collection is an internal encoding.
+        let value: Reply = version.collectionKind == nil ? .bulk(version.value) : .null
         var fields: [Reply] = [
-            .bulk(version.value), .bulk(version.metadata.contentType), .text(version.dot.description),
+            value, .bulk(version.metadata.contentType), .text(version.dot.description),
         ]
         if let now {
             let milliseconds = Expiry.Form(unit: 1, isMoment: false)

@@ -18,8 +18,7 @@ struct ValuePrinter {
     var head = false
 
     /// Prints the values, or the `members` of a collection. Throws `ExitCode.notFound` if there is nothing to print.
-    func print(_ result: GetResult, _ members: StoredCollection?) throws {
-        let collection = self.raw ? nil : members
+    func print(_ result: GetResult, _ collection: StoredCollection?) throws {
         // A hash whose fields have all expired is still stored, but must be reported as not found.
         if !result.isFound || collection.map({ $0.all.isEmpty && $0.kind != .stream }) == true {
             if self.json {
@@ -32,7 +31,11 @@ struct ValuePrinter {
         }
         if self.json { return self.printJSON(result, collection) }
         if self.head { return self.printHeads(result) }
-        guard let collection else { return try self.printValues(result) }
+        if self.raw, result.siblings.allSatisfy({ $0.collectionKind != nil }) {
+            throw CommandFailure(
+                .usage, "the key holds a collection, which has no raw value; omit --raw, or use --json instead")
+        }
+        guard let collection, !self.raw else { return try self.printValues(result) }
         try CollectionCommand.printMembers(collection)
     }
 
@@ -50,7 +53,7 @@ struct ValuePrinter {
         }
         for (index, sibling) in result.siblings.enumerated() {
             StandardStreams.write("\(index + 1)) ".utf8)
-            if sibling.contentType.hasPrefix("application/x-gyre-") {
+            if sibling.collectionKind != nil {
                 StandardStreams.write("a collection (\(TerminalText.escaped(sibling.contentType)))".utf8)
             } else {
                 self.printValue(sibling)
@@ -88,8 +91,9 @@ struct ValuePrinter {
 
     private func printJSON(_ result: GetResult, _ collection: StoredCollection?) {
         let siblings = result.siblings.map { sibling in
-            JSONText.object([
-                ("value_base64", self.head ? .null : .text(base64(sibling.value.readableBytesView))),
+            let showsValue = !self.head && sibling.collectionKind == nil
+            return JSONText.object([
+                ("value_base64", showsValue ? .text(base64(sibling.value.readableBytesView)) : .null),
                 ("content_type", .text(sibling.contentType)),
                 (
                     "modified",

@@ -1,10 +1,11 @@
 """Every part of an HTTP request takes effect, or the request is refused and changes nothing."""
 
+import functools
 import json
 import resource
 
 import pytest
-from harness import until
+from harness import together, until
 
 KEY = "/buckets/b/keys/value"
 COUNTER, SET, MAP = (f"/types/{kind}/buckets/b/datatypes/{kind}" for kind in ("counters", "sets", "maps"))
@@ -137,6 +138,26 @@ def test_a_register_and_a_counter_with_one_name_do_not_destroy_each_other(node):
         assert response.status == 400 and "same hash field" in response.text, response.text
     assert send(node, "POST", path, {"remove": "visits_counter", "update": {"visits_register": "many"}}).status == 204
     assert send(node, "GET", path).json()["value"] == {"visits_register": "many", "zip_register": "2"}
+
+
+def test_only_one_of_a_concurrent_register_and_counter_with_one_name_is_stored(node):
+    fields = {"a_register": "text", "a_counter": 5}
+    for number in range(20):
+        path = f"/types/maps/buckets/b/datatypes/race{number}"
+        posts = [functools.partial(send, node, "POST", path, {"update": {name: value}}) for name, value in fields.items()]
+        responses = together(*posts)
+        stored = {name: fields[name] for name, response in zip(fields, responses, strict=True) if response.status == 204}
+        assert len(stored) == 1 and send(node, "GET", path).json()["value"] == stored
+        assert any("same hash field" in response.text for response in responses)
+
+
+def test_the_encoding_of_a_collection_is_neither_shown_nor_accepted(node):
+    refused = node.gyre("get", "--bucket=b", "sets", "--raw", code=64)
+    assert refused.stdout == "" and "holds a collection" in refused.stderr
+    assert node.json("get", "--bucket=b", "sets")["siblings"][0]["value_base64"] is None
+    assert node.client()("GYRE.GET", "b", "sets")[1][0][:2] == [None, "application/x-gyre-set"]
+    assert "reserved" in node.gyre("put", "forged", "x", "--content-type=application/x-gyre-set", code=64).stderr
+    node.gyre("get", "forged", code=1)
 
 
 def test_the_conflict_mode_of_a_bucket_with_keys_changes_only_by_force(node):

@@ -38,6 +38,8 @@ def contents(node, recording):
             # GYRE.GET refuses a long list, which consists of several records.
             if bucket == "redis" and is_error(record, "WRONGTYPE"):
                 record = client("LRANGE", row["key"], 0, -1)
+            elif bucket == "redis" and any(value is None for value, _, _ in record[1]):
+                record.append(client("DUMP", row["key"]))
             assert not is_error(record), f"{bucket}/{row['key']}: {record}"
             records[bucket, row["key"]] = record
     assert records

@@ -50,10 +50,8 @@ def fill(node):
     for number in range(30):
         assert node.http("PUT", "/buckets/%FF/keys/many", body=b"%02d" % number * 10_000).status == 204
     # Two sets that have not seen each other, as after a partition.
-    for member in ("left", "right"):
-        assert node.http("POST", f"/types/sets/buckets/sets/datatypes/{member}", body=b'{"add":"%b"}' % member.encode()).status == 204
-        stored = node.gyre("get", "--bucket=sets", member, "--raw").stdout
-        node.gyre("put", "--bucket=carts", "tags", "-", "--blind", "--content-type=application/x-gyre-set", input=stored)
+    rows = [f'{{"key":"tags","type":"set","value":["{member}"],"siblings":2}}\n' for member in ("left", "right")]
+    node.gyre("import", "-", "--format=jsonl", "--bucket=carts", input="".join(rows))
 
 
 @pytest.fixture(scope="module")
