@@ -8,6 +8,8 @@ import NIOCore
 /// Properties have no timestamp. They are therefore replaced only if they were never set, if a `RestoreNote` proves
 /// that a restore set them, or if `replacesNewer` is set.
 struct BucketRestore {
+    private static let listingTimeout = Duration.seconds(30)
+
     let job: RestoreJob
 
     func run(_ report: inout RestoreReport) async throws {
@@ -37,6 +39,9 @@ struct BucketRestore {
         if !self.job.options.isDry { try await pages.write(notes) }
         for record in chosen {
             do {
+                if !self.job.options.replacesNewer, !existing.contains(where: { $0.name == record.name }) {
+                    try await self.checkConflictMode(of: record)
+                }
                 if !self.job.options.isDry { try await self.job.requests.set(record.properties, of: record.name) }
                 report.setBuckets.append(record.name.bytes)
             } catch let error as GyreError where !error.isTemporary {
@@ -44,6 +49,25 @@ struct BucketRestore {
                 // user lacks the admin permission on the bucket.
                 report.failures.add(propertiesOf: record.name.bytes, error)
             }
+        }
+    }
+
+    /// Refuses to change the conflict mode of a bucket that has keys of its own. A bucket whose properties come from an
+    /// earlier restore needs no check, because it only follows a change that the original cluster has accepted.
+    private func checkConflictMode(of record: BucketRecord) async throws {
+        let requests = self.job.requests
+        let update = BucketUpdate([.siblings(record.properties.siblings)])
+        do {
+            _ = try await requests.withRetries {
+                try await update.checkedChanges(of: record.name) { request throws(GyreError) in
+                    try await requests.client.call(request, timeout: Self.listingTimeout)
+                }
+            }
+        } catch let error as GyreError where error.code == .badRequest && !error.isDenied {
+            throw GyreError(
+                .badRequest,
+                "the bucket has keys, and the backup has another conflict mode, which could hide or revive siblings; "
+                    + "set the properties with 'gyre bucket set --force', or pass --overwrite")
         }
     }
 }

@@ -113,6 +113,21 @@ def test_restore_and_import_name_denied_keys_and_write_the_rest(cluster):
         assert site.missing(keys) == 0 and site.missing(["apart"]) == 1
 
 
+def test_restore_does_not_hide_the_siblings_of_the_target(cluster):
+    store = cluster.directory / "backups"
+    source, target = single(cluster, "source"), single(cluster, "target")
+    source.run("bucket", "set", "carts", "conflicts=lww")
+    source.run("put", "--bucket=carts", "bob", "plums")
+    source.report("backup", store)
+    for value in "apples", "pears":
+        target.run("put", "--bucket=carts", "ada", value, "--blind")
+    for options in ["--dry-run"], []:
+        assert "the properties of bucket carts: the bucket has keys" in target.run("restore", store, *options, code=1).stdout
+    assert len(target.report("get", "--bucket=carts", "ada")["siblings"]) == 2
+    target.run("restore", store, "--overwrite")
+    assert len(target.report("get", "--bucket=carts", "ada")["siblings"]) == 1
+
+
 def test_restore_fails_if_bucket_properties_cannot_be_set(cluster):
     keys, store = named("key", 20), cluster.directory / "backups"
     pair = Site(cluster(2, cluster="two", partitions=8))
