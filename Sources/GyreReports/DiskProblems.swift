@@ -95,8 +95,8 @@ extension DamageReport {
         }
         var parts: [String] = []
         if self.keyCount > 0 {
-            let names = self.keys.map(\.quoted)
-            parts.append("\(countText(self.keyCount, "key")) (\(list(names, of: self.keyCount)))")
+            let names = self.keys.isEmpty ? "see 'gyre status'" : list(self.keys.map(\.quoted), of: self.keyCount)
+            parts.append("\(countText(self.keyCount, "key")) (\(names))")
         }
         if self.rangeCount > 0 {
             let ranges = "\(countText(self.rangeCount, "token range")) (\(list(self.ranges, of: self.rangeCount)))"

@@ -25,7 +25,10 @@ extension StatusSummary {
         async let regions = RegionSummary(status, client, timeout: timeout)
         let change = status.isRingChanging || status.hasAbsentMembers ? try? await client.ringReport() : nil
         var reports = await damage
-        if !namesKeys { for node in reports.keys { reports[node]?.longContextKey = nil } }
+        for node in reports.keys where !namesKeys {
+            reports[node]?.keys = []
+            reports[node]?.longContextKey = nil
+        }
         return StatusSummary(
             status, change, links: await links, foundingWaits: await waits, regions: await regions,
             backups: BackupSummary(Array(await backups.values)), damage: reports)

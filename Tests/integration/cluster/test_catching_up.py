@@ -136,6 +136,10 @@ def test_status_names_the_node_that_is_down_instead_of_giving_up_its_copies(clus
     report = problem(nodes[0], r"(?s).*n1 has lost 5 keys \([^)]*\), and (?!is fetching).*")[0]
     assert "--accept-loss" not in report
     assert "cannot recover the data while n3 does not respond" in report
+    # All users share the cached status of the HTTP listener, so it names no keys.
+    assert all(key in report for key in values)
+    shared = until(lambda: "n1 has lost 5 keys" in (text := nodes[0].http("GET", "/v1/status").text) and text, "HTTP reports the loss")
+    assert not any(key in shared for key in values)
     nodes.start()
     assert_served(nodes, values)
 
