@@ -28,7 +28,8 @@ struct PatchedTable {
         if index.flatMap(self.entries(of:)) == nil, let rebuilt = self.rebuiltIndex() {
             let block = Block(offset: rebuilt.metaindex.end + Self.trailerBytes, size: rebuilt.contents.count)
             self.write(rebuilt.contents, to: block)
-            (metaindex, index) = (rebuilt.metaindex, block)
+            metaindex = rebuilt.metaindex
+            index = block
         }
         guard let index, let blocks = self.entries(of: index) else {
             self.makeEmpty()

@@ -147,9 +147,8 @@ extension Node {
             self.releaseGrants(coordination)
             return self.end(coordination, .transacted)
         }
-        (coordination.phase, coordination.deadline) = (
-            .deciding, self.now.instant.advanced(by: Self.waitMost + coordination.workTime)
-        )
+        coordination.phase = .deciding
+        coordination.deadline = self.now.instant.advanced(by: Self.waitMost + coordination.workTime)
         self.proposeCommit(
             of: coordination.id, parties, to: parties.deciders.filter { coordination.holder($0)?.hasVoted ?? false })
     }

@@ -22,7 +22,8 @@ enum TableExport {
         if !command.allBuckets, command.table.chosen == nil {
             omitted = try await OmittedBuckets(besides: [ByteBuffer(string: command.table.bucket)], in: cluster)
         }
-        var (writer, count) = (TableWriter(style, namesBuckets: command.allBuckets), 0)
+        var writer = TableWriter(style, namesBuckets: command.allBuckets)
+        var count = 0
         func encode(to write: (ByteBuffer) throws -> Void) async throws {
             for bucket in buckets {
                 try await Self.read(bucket, from: cluster) { rows, now in

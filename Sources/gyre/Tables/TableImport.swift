@@ -93,7 +93,8 @@ struct TableImport {
         var current: Bucket?
         func flush() async throws {
             if let current, !batch.isEmpty { try await body(current, batch) }
-            (batch, bytes) = ([], 0)
+            batch = []
+            bytes = 0
         }
         do {
             var reader = try TableReader(style, more: try file.contents())

@@ -206,7 +206,8 @@ final class RedisDatabases: Sendable {
         case .string(let bytes): put.value = bytes
         case .collection(var members):
             members.see(context)
-            (put.value, put.metadata) = (members.encoded, members.kind.metadata.noting(fieldsOf: members))
+            put.value = members.encoded
+            put.metadata = members.kind.metadata.noting(fieldsOf: members)
         }
         guard !keepsSiblings else {
             put.timeToLiveMilliseconds = expiry.map { max(1, $0 - min($0, self.now)) } ?? PutRequest.forever
