@@ -71,6 +71,15 @@ struct WaitTests {
         try converse("SET k v | WAIT 3 100 -> +OK :2", in: self.cluster)
     }
 
+    @Test func failsAfterAWriteToALongList() throws {
+        self.cluster.sealLists(from: 300, every: 100)
+        let fill = "RPUSH l " + (0..<40).map { "e\($0)" }.joined(separator: " ")
+        let replies = try self.cluster.ask(self.cluster.connect(), [fill, "WAIT 1 0", "WAIT 2 0"])
+        #expect(replies.hasPrefix(":40 :1 -ERR cannot count more than 2 copies") && replies.contains("a long list"))
+        _ = try self.cluster.ask(.admin(.bucketSet(BucketName(ByteBuffer(string: "redis")), [.writes(.all)])))
+        #expect(try self.cluster.ask(self.cluster.connect(), [fill, "WAIT 2 0"]) == ":80 :2")
+    }
+
     @Test(arguments: [(3, ":1 :1"), (2, ":1 :1"), (1, ":1 :0")])
     func waitaofLeavesOutNodesThatDoNotSync(syncing: Int, reply: String) throws {
         for node in 0..<3 { self.cluster.beginSentinel(node, syncs: node < syncing) }

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreData
 import GyreMessages
 import NIOCore
@@ -106,11 +107,9 @@ final class Wait {
         let host = self.client.service.host
         let names = written.names
         guard self.wanted <= written.countableCopies, names.allSatisfy({ host.usesBallots(in: $0.bucket) }) else {
-            return self.end(
-                .error(
-                    "ERR cannot count more than \(self.copies) copies, because this connection has flushed a database, "
-                        + "written too many keys without WAIT, or written in available mode; "
-                        + "set the bucket property w=all to make every write wait for all copies"))
+            return self.refuse(
+                because: "this connection has flushed a database, written too many keys without WAIT, "
+                    + "or written in available mode")
         }
         self.cancelTimer = self.timeout.map { host.schedule(after: $0) { self.end() } }
         self.countNextCopy(of: names)
@@ -118,12 +117,11 @@ final class Wait {
 
     /// Reads the keys from one more owner than is known to store them, until that has succeeded for each key.
     private func countNextCopy(of names: [ObjectName]) {
-        let service = self.client.service
         let reads = QuorumSize.count(UInt8(self.copies + 1))
         var lacking = Set(names)
         Fanout.run(names.count) { place, fanout in
-            service.ask(.get(GetRequest(name: names[place], reads: reads, headOnly: true))) { response in
-                if case .failed = response { fanout.stop() } else { lacking.remove(names[place]) }
+            self.read(names[place], from: reads) { isCounted in
+                if isCounted { lacking.remove(names[place]) } else { fanout.stop() }
                 if self.done == nil { fanout.stop() }
                 fanout.end()
             }
@@ -135,6 +133,29 @@ final class Wait {
             self.client.written.forgetNames(copies: self.copies)
             self.end()
         }
+    }
+
+    /// Reads one key, and passes whether that succeeded to `then`. A long list ends the command with an error, because
+    /// its segments are not strict keys, so that a read proves nothing about their copies.
+    private func read(_ name: ObjectName, from reads: QuorumSize, then: @escaping (Bool) -> Void) {
+        let service = self.client.service
+        service.ask(.get(GetRequest(name: name, reads: reads, headOnly: true))) { response in
+            // A failure needs no handling, because the caller repeats the read.
+            let head = try? KeyState(response, name, at: service.host.clusterTime, isHead: true)
+            guard head?.kind == .list else { return then(head != nil) }
+            service.executor.read(name, headOnly: false) { result in
+                guard case .success(var key) = result else { return then(false) }
+                if (try? key.list())?.isLong == true { self.refuse(because: "this connection has written a long list") }
+                then(true)
+            }
+        }
+    }
+
+    private func refuse(because reason: String) {
+        self.end(
+            .error(
+                "ERR cannot count more than \(self.copies) copies, because \(reason); "
+                    + "set the bucket property w=all to make every write wait for all copies"))
     }
 
     private func retry(_ names: [ObjectName]) {
