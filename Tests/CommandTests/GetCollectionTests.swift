@@ -6,7 +6,7 @@ import Testing
 @Suite("gyre get of a collection", .serialized, .showsNodeLogs)
 struct GetCollectionTests {
     @Test(
-        "prints its members into a pipe, on a terminal and in JSON, and its bytes with --raw",
+        "prints its members into a pipe, on a terminal and in JSON, but never its encoding",
         arguments: [
             (["--put", "name=Ada", "--put", "born=1815"], "hash", "born\t1815\nname\tAda\n"),
             (["--add", "b", "--add", "a"], "set", "a\nb\n"),
@@ -21,9 +21,9 @@ struct GetCollectionTests {
         #expect(try await Command.onTerminal(["get", "k"], environment: ["GYRE_NODES": node.address]).screen == lines)
         let json = try await node.gyre(["get", "k", "--json"]).json
         #expect(json["type"] as? String == type && (json["members"] as? [Any])?.count == 2)
-        let encoded = try #require((json["siblings"] as? [[String: Any]])?.first?["value_base64"] as? String)
-        let stored = try #require(Data(base64Encoded: encoded))
-        #expect(try await node.gyre(["get", "k", "--raw"]).out == String(decoding: stored, as: UTF8.self))
+        #expect((json["siblings"] as? [[String: Any]])?.first?["value_base64"] is NSNull)
+        let raw = try await node.gyre(["get", "k", "--raw"])
+        #expect(raw.code == 64 && raw.out.isEmpty, "\(raw)")
     }
 
     @Test("names it where a plain value is its sibling")

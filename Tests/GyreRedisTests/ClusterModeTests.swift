@@ -88,7 +88,7 @@ struct ClusterModeTests {
     @Test func aNodeWithoutAQuorumSendsItsClientsAway() throws {
         self.cluster.isolate([3])
         try self.cluster.wait(.milliseconds(2_600))
-        for command in ["CLUSTER SLOTS", "CLUSTER NODES", "CLUSTER SHARDS", "GET k0", "INCR n", "DBSIZE"] {
+        for command in ["CLUSTER SLOTS", "CLUSTER NODES", "CLUSTER SHARDS", "GET k0", "INCR n", "DBSIZE", "FLUSHDB"] {
             #expect(try self.ask(3, command).hasPrefix("-CLUSTERDOWN this node cannot reach"), "\(command)")
         }
         #expect(try self.ask(3, "CLUSTER INFO").contains("cluster_state:fail cluster_slots_assigned:0"))
@@ -128,28 +128,21 @@ struct ClusterModeTests {
         #expect(try self.ask(0, "GYRE.STANDALONE", "KEYS *") == "+OK *1 $2 k0")
     }
 
-    @Test func largeFlushesOnAllNodesTakeTurns() throws {
-        let writer = self.cluster.connect(0)
-        try self.cluster.ask(writer, ["GYRE.STANDALONE"])
-        for batch in 0..<200 {
-            let replies = try self.cluster.ask(writer, (0..<10).map { "SET many\(batch)-\($0) v" })
-            try #require(!replies.contains("-"), "\(replies)")
+    @Test(arguments: ["FLUSHDB", "FLUSHALL"])
+    func aFlushDeletesOnlyTheKeysOfItsNode(command: String) throws {
+        let lines = (0..<30).flatMap { ["SADD kset\($0) m", "INCR kcounter\($0)"] }
+        try self.cluster.ask(self.cluster.connect(1), ["GYRE.STANDALONE"] + lines)
+        var expected = try (0..<4).map { try self.ask($0, "KEYS *") }
+        try #require(!expected.contains("*0"))
+        for node in 0..<4 {
+            #expect(try self.ask(node, command) == "+OK")
+            expected[node] = "*0"
+            #expect(try (0..<4).map { try self.ask($0, "KEYS *") } == expected)
         }
-        let size = try self.cluster.ask(writer, ["DBSIZE"])
-        #expect(size == ":\(2_000 + Self.keyCount)")
-        _ = self.cluster.takePublished()
-        let connections = (0..<4).map { self.cluster.connect($0) }
-        for connection in connections { connection.send(["FLUSHDB"]) }
-        try self.cluster.wait(.seconds(30)) { connections[0].isAnswered }
-        _ = self.cluster.takeRequests()
-        #expect(connections.count(where: \.isAnswered) == 1)
-        try self.cluster.wait(.seconds(30)) { connections.allSatisfy(\.isAnswered) }
-        // The other nodes had pages left when the oldest node finished.
-        #expect(self.cluster.takeRequests().count >= 3)
-        #expect(connections.map { $0.take() } == ["+OK", "+OK", "+OK", "+OK"])
-        #expect(try self.cluster.ask(writer, ["DBSIZE"]) == ":0")
-        let offers = self.cluster.takePublished().filter { $0.channel == ByteBuffer(string: "\0offers") }
-        #expect(offers.contains { $0.message.readableBytesView.starts(with: [2, 113]) })
+    }
+
+    @Test func aStandaloneClientFlushesAllSlots() throws {
+        #expect(try self.ask(2, "GYRE.STANDALONE", "FLUSHDB", "DBSIZE") == "+OK +OK :0")
     }
 
     @Test func subscribersAreCountedOnceAndHearEveryNode() throws {
@@ -160,6 +153,12 @@ struct ClusterModeTests {
         #expect(try self.cluster.ask(self.cluster.connect(1), questions) == "*2 $1 c :1 *1 $1 s :1")
         #expect(try self.cluster.ask(self.cluster.connect(2), questions) == "*2 $1 c :0 *0 :0")
         #expect(try self.ask(2, "SPUBLISH s hello") == ":1")
+        for channel in ["c", "p1"] {
+            let publish = "PUBLISH \(channel) hello"
+            #expect(try (0..<4).map { try self.ask($0, publish) } == [":0", ":1", ":0", ":0"])
+            #expect(try self.ask(2, "MULTI", publish, "EXEC") == "+OK +QUEUED *1 :0")
+            #expect(try self.ask(2, "GYRE.STANDALONE", publish) == "+OK :1")
+        }
     }
 
     @Test func listenersHearOfAReturningNode() throws {

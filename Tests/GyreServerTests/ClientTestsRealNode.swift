@@ -62,6 +62,11 @@ import Testing
             #expect(error?.hint.contains("context") == true)
             let refusal = try RedisSocket(port: test.resp).ask("GYRE.PUT", "b", "k", "v")
             #expect("\(refusal)".contains("GYRE.GET"), "\(refusal)")
+            let control = UserMetadata(name: ByteBuffer(string: "\0end"), value: ByteBuffer())
+            let forged = await #expect(throws: GyreError.self) {
+                try await client.put(bucket: "b", key: "forged", value: "v", metadata: [control])
+            }
+            #expect(forged?.code == .badRequest && forged?.message.contains("reserved") == true)
             await client.close()
         }
     }
