@@ -1,7 +1,7 @@
 """A node refuses to start where its migration would harm an older cluster or end a rollback, and it refuses older clients."""
 
 import pytest
-from harness import StartupError, until
+from harness import StartupError, served, until
 from harness.formats import PREVIOUS_FORMAT, disk_format
 from releases import HINTED_OBJECTS, RELEASES, check_objects, check_users, check_values, write_sample
 from stores import extract, serve
@@ -75,6 +75,11 @@ def test_hold_format_keeps_a_directory_of_the_previous_release_at_its_format(clu
     check_values(nodes[0], RELEASES[-1])
     assert nodes[0].json("status")["format"]["held_by"] == ["n1", "n2", "n3", "n4"]
     assert disk_formats(nodes) == [PREVIOUS_FORMAT] * 4
+    # The previous release cannot decode a larger transaction.
+    keys = [f"many:{number}" for number in range(16_385)]
+    client = nodes[0].client()
+    assert "at most 16384 keys until the upgrade" in served(lambda: client("MSET", *[word for key in keys for word in (key, "v")]))
+    assert client("EXISTS", keys[0], keys[-1]) == 0
 
 
 @pytest.mark.long
