@@ -124,6 +124,6 @@ extension GyreClient {
             throw BackupError.unexpectedResponse
         }
         // Drop each bucket's home region, because regions are not part of a backup.
-        return report.buckets.map(\.withoutHome)
+        return report.buckets.filter { !$0.hasOnlyHome }.map(\.withoutHome)
     }
 }

@@ -57,6 +57,9 @@ package struct BucketRecord: Hashable, Sendable {
         BucketRecord(name: self.name, properties: self.properties, version: self.version)
     }
 
+    /// Whether `home` is the only property that is set, as after a link for most Redis databases.
+    package var hasOnlyHome: Bool { self.properties.home != nil && self.withoutHome.isRemoved }
+
     /// A copy without the `home` property, for backups.
     package var withoutHome: BucketRecord {
         var record = self

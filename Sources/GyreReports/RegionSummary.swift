@@ -18,7 +18,7 @@ package struct RegionSummary: Sendable {
     package private(set) var removal: RemovalCause?
     /// Whether all nodes run with `--region-links off`, which is how the operator accepts the removal.
     private var isRemovalAccepted = false
-    /// One sentence for each bucket whose home region was removed.
+    /// One sentence for each removed region that is still the home of a bucket.
     private var homeProblems: [String] = []
 
     /// The summary for a cluster without a region.
@@ -46,12 +46,16 @@ package struct RegionSummary: Sendable {
         self.isRemovalAccepted = answers.allSatisfy(\.hasLinksOff)
         guard let localRegion = self.region else { return }
         let homes = self.removal == nil ? [localRegion] + self.links.map(\.region) : []
-        let remedy = self.removal == nil ? "home=\(localRegion)" : "home=none"
-        for bucket in (try? await client.buckets(timeout: timeout)) ?? [] {
-            guard let home = bucket.home, !homes.contains(home) else { continue }
+        let newHome = self.removal == nil ? localRegion : "none"
+        let buckets = (try? await client.buckets(timeout: timeout)) ?? []
+        for home in Set(buckets.compactMap(\.home)).subtracting(homes).sorted() {
+            let names = buckets.filter { $0.home == home }.map(\.name)
             self.homeProblems.append(
-                "bucket \(bucket.name.debugDescription) refuses writes because its home region \(home) is no longer "
-                    + "linked: run 'gyre bucket set \(bucketArgument(bucket.name.utf8)) \(remedy)'")
+                names.count == 1
+                    ? "bucket \(names[0].debugDescription) refuses writes because its home region \(home) is no longer "
+                        + "linked: run 'gyre bucket set \(bucketArgument(names[0].utf8)) home=\(newHome)'"
+                    : "\(names.count) buckets refuse writes because their home region \(home) is no longer linked: "
+                        + "run 'gyre region move-homes \(home) \(newHome)'")
         }
     }
 

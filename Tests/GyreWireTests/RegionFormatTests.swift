@@ -120,6 +120,30 @@ struct RegionFormatTests {
         }
     }
 
+    @Test func messagesAboutHomesHaveTheirBytes() throws {
+        var inventory = LinkInventory()
+        inventory.strictness = LinkStrictness(
+            strictBuckets: [try Self.bucket().name], hasKeys: true, isLinked: false, isActiveActive: true)
+        #expect(inventory.fieldBytes == ByteBuffer(bytes: Self.bytes("00 00 00 00 00 01 0162 01 00 01")))
+        #expect(try LinkInventory(fieldBytes: inventory.fieldBytes) == inventory)
+        let homes = LinkHomes(records: [try Self.bucket()], isActiveActive: false)
+        try self.expect(.peer(.region(.check(.homes(homes)))), kind: 0x3F, "0f 05 01 \(Self.bucketBytes) 00")
+        for (home, hex) in [(HomeChoice.activeActive, "00"), (HomeChoice.region("eu"), "01 026575")] {
+            let change = RegionChange(region: "us", seeds: ["h:1"], home: home)
+            #expect(change.fieldBytes == ByteBuffer(bytes: Self.bytes("027573 01 03683a31 00 \(hex)")))
+            #expect(try RegionChange(fieldBytes: change.fieldBytes) == change)
+        }
+    }
+
+    @Test func remoteNodesHaveTheirBytes() throws {
+        var node = RemoteNode(RemoteMember(node: Self.node, name: "n", address: "h:1"))
+        node.incarnation = 2
+        node.ceiling = 3
+        node.format = 4
+        let payload = "15 07 01 \(Self.nodeBytes) 016e 03683a31 02 03 04"
+        try self.expect(.peer(.region(.remoteNodes(region: 7, [node]))), kind: 0x3F, payload)
+    }
+
     @Test func messagesAboutReplaysHaveTheirBytes() throws {
         let records = [NamedRecord(name: try Self.name(), record: ByteBuffer(string: "r"))]
         let unmerged = [Unmerged(place: 3, behind: nil)]
@@ -195,7 +219,7 @@ struct RegionFormatTests {
 
     @Test(arguments: [
         ("no message of that kind", "7f"), ("an unknown cause of removal", "0e 00 07 05"),
-        ("an unknown cause in a record", "03 00 01 07 026575 05 00 00 00"), ("no check of that kind", "0f 05"),
+        ("an unknown cause in a record", "03 00 01 07 026575 05 00 00 00"), ("no check of that kind", "0f 06"),
         ("a position beyond the ring", "0f 03 8080808080808010"), ("a flag that is none", "02 00 02 07"),
         ("an unknown stage of a first fill", "14 01 07 04"), ("a forged count", "12 01 ffffffff0f"),
         ("a region in capitals", "03 00 01 07 024555 00 00 00 00"),

@@ -20,9 +20,10 @@ import Testing
         let records = [
             StrictnessRecord(name: .redisSetting, counter: 3),
             StrictnessRecord(name: .bucket(try BucketName(ByteBuffer(string: "b"))), counter: 5),
+            StrictnessRecord(name: .activeActive, counter: 1),
         ]
         let table = PeerMessage.strictness(.table(.records(records, wantsRest: true)))
-        try self.expect(.peer(table), endsWith: [[1, 2, 1, 2], [1, 3], [2, 1, 0x62, 5]])
+        try self.expect(.peer(table), endsWith: [[1, 2, 1, 3], [1, 3], [2, 1, 0x62, 5], [3, 1]])
         let progress = PeerMessage.strictness(
             .progress(SwitchProgress(candidates: [9], round: 7, stage: .delivered, mayHaveKeys: true)))
         try self.expect(

@@ -33,10 +33,12 @@ class Network:
         return nodes
 
     def linked_regions(self, count: int = 3, **options: Any) -> tuple[Cluster, Cluster]:
-        """Starts the empty regions `eu` and `us`, and links them."""
+        """Starts the empty regions `eu` and `us`, and links them for active-active operation."""
         eu = self.region("eu", count, **options)
         us = self.region("us", count, **options)
-        eu[0].gyre("region", "add", "us", us[0].settings["advertise_region"])
+        # A test passes its own binary to run the previous release, in which every link is active-active.
+        flags = [] if "binary" in options else ["--home=none"]
+        eu[0].gyre("region", "add", "us", us[0].settings["advertise_region"], *flags)
         wait_for_regions(eu[0])
         return eu, us
 

@@ -201,7 +201,7 @@ def record_regions(launcher: Launcher, recording: Recording) -> None:
         node.start(advertise_region=Relay(node, recording).address)
         node.gyre("put", node.name, "value")
     eu.gyre("bucket", "set", "jobs", "w=1", "ttl=7d")
-    eu.gyre("region", "add", "us", us.settings["advertise_region"])
+    eu.gyre("region", "add", "us", us.settings["advertise_region"], "--home=none")
     eu.gyre("region", "wait")
     for home in "eu", "us":
         eu.gyre("bucket", "set", "jobs", f"home={home}")

@@ -40,10 +40,11 @@ enum BucketDocument {
         ])
     }
 
-    /// The changes that reset all properties to the cluster's defaults.
+    /// The changes that reset the properties to the cluster's defaults. The home region stays, because a bucket
+    /// without one is not strict across regions.
     static let reset: [BucketChange] = [
         .reads(.standard), .writes(.standard), .primaryReads(.standard), .primaryWrites(.standard), .siblings(nil),
-        .timeToLive(nil), .sloppy(nil), .home(nil),
+        .timeToLive(nil), .sloppy(nil),
     ]
 }
 

@@ -10,12 +10,15 @@ package struct LinkInventory: Field, Hashable, Sendable {
     package var users: [UserName] = []
     package var removedUsers: [UserName] = []
     package var buckets: [BucketRecord] = []
+    /// Nil, and omitted from the encoding, if the cluster has not adopted the current format.
+    package var strictness: LinkStrictness?
 
     /// The inventory of a cluster that holds nothing.
     package init() {}
 
     package func encode(into writer: inout ByteWriter) {
         writer.write(self.nodes, self.restoredFrom, self.users, self.removedUsers, self.buckets)
+        if let strictness = self.strictness { writer.write(strictness) }
     }
 
     package init(decoding reader: inout ByteReader) throws(DecodeError) {
@@ -24,6 +27,7 @@ package struct LinkInventory: Field, Hashable, Sendable {
         self.users = try reader.read()
         self.removedUsers = try reader.read()
         self.buckets = try reader.read()
+        if reader.readableBytes > 0 { self.strictness = try LinkStrictness(decoding: &reader) }
     }
 }
 
@@ -37,6 +41,8 @@ package enum LinkCheckMessage: Field, Hashable, Sendable {
     case list(from: ListPosition)
     /// The keys of all buckets in storage order. `next` is nil after the last page.
     case keys([ObjectName], next: ListPosition?)
+    /// The homes that come with the link. They are sent only to a node whose inventory has a `strictness`.
+    case homes(LinkHomes)
 
     package func encode(into writer: inout ByteWriter) {
         // On the wire; never renumber.
@@ -45,6 +51,7 @@ package enum LinkCheckMessage: Field, Hashable, Sendable {
         case .inventory(let inventory): writer.write(UInt64(2), inventory)
         case .list(let position): writer.write(UInt64(3), position)
         case .keys(let names, let next): writer.write(UInt64(4), names, next)
+        case .homes(let homes): writer.write(UInt64(5), homes)
         }
     }
 
@@ -54,6 +61,7 @@ package enum LinkCheckMessage: Field, Hashable, Sendable {
         case 2: self = try .inventory(reader.read())
         case 3: self = try .list(from: reader.read())
         case 4: self = try .keys(reader.read(), next: reader.read())
+        case 5: self = try .homes(reader.read())
         default: throw .invalid(field: "link check message")
         }
     }

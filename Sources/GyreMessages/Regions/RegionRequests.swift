@@ -8,8 +8,11 @@ package struct RegionChange: Field, Hashable, Sendable {
     package var seeds: [String]
     /// `--merge` when adding and `--force` when removing.
     package var isForced: Bool
+    /// `--home` when adding; nil if it was not given.
+    package var home: HomeChoice?
 
-    package init(region: String, seeds: [String], isForced: Bool = false) {
+    package init(region: String, seeds: [String], isForced: Bool = false, home: HomeChoice? = nil) {
+        self.home = home
         self.region = region
         self.seeds = seeds
         self.isForced = isForced
@@ -17,12 +20,14 @@ package struct RegionChange: Field, Hashable, Sendable {
 
     package func encode(into writer: inout ByteWriter) {
         writer.write(self.region, self.seeds)
-        if self.isForced { writer.write(true) }
+        if self.isForced || self.home != nil { writer.write(self.isForced) }
+        if let home = self.home { writer.write(home) }
     }
 
     package init(decoding reader: inout ByteReader) throws(DecodeError) {
         try self.init(region: reader.read(), seeds: reader.read())
         if reader.readableBytes > 0 { self.isForced = try reader.read() }
+        if reader.readableBytes > 0 { self.home = try HomeChoice(decoding: &reader) }
     }
 
     /// This change, wrapped in an inquiry.

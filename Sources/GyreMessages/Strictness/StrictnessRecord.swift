@@ -11,6 +11,8 @@ package struct StrictnessRecord: Hashable, Sendable {
         case redisSetting
         /// The guarantee of one bucket. The counter cycles through the values of `Phase`.
         case bucket(BucketName)
+        /// Whether the regions were linked with `--home none`. An odd counter means yes.
+        case activeActive
     }
 
     /// The progress of a bucket's switch to strict keys.
@@ -37,13 +39,13 @@ package struct StrictnessRecord: Hashable, Sendable {
         self.counter = min(counter, Self.counterMax)
     }
 
-    /// Whether `strict-redis` is on. Valid only for the `redisSetting` record.
+    /// Whether the setting is on. Not valid for a `bucket` record.
     package var isOn: Bool { !self.counter.isMultiple(of: 2) }
 
     /// The bucket's phase. Valid only for a `bucket` record.
     package var phase: Phase { Phase.allCases[Int(self.counter % Self.phaseCount)] }
 
-    /// Returns the `redisSetting` record with its counter advanced to mean `isOn`. The counter increases even if the
+    /// Returns this record of a setting with its counter advanced to mean `isOn`. The counter increases even if the
     /// setting is unchanged.
     package func turned(on isOn: Bool) -> Self {
         Self(name: self.name, counter: self.counter + (isOn == self.isOn ? 2 : 1))
@@ -71,11 +73,12 @@ extension StrictnessRecord: GossipedRecord {
         // On the wire and on disk; never renumber.
         static let redisSetting: UInt8 = 1
         static let bucket: UInt8 = 2
+        static let activeActive: UInt8 = 3
     }
 
-    /// The maximum number of records: one for the setting, each Redis database and each bucket that can have
+    /// The maximum number of records: one for each setting, each Redis database and each bucket that can have
     /// properties.
-    package static let countMax = 1 + BucketName.redisDatabases.count + BucketRecord.countMax
+    package static let countMax = 2 + BucketName.redisDatabases.count + BucketRecord.countMax
     /// The minimum encoded size of a record: the kind and the counter.
     package static let encodedBytesMin = 2
     /// The error for records that are not sorted by name.
@@ -91,6 +94,7 @@ extension StrictnessRecord: GossipedRecord {
     package func encode(into buffer: inout ByteWriter) {
         switch self.name {
         case .redisSetting: buffer.writeInteger(Kind.redisSetting)
+        case .activeActive: buffer.writeInteger(Kind.activeActive)
         case .bucket(let bucket):
             buffer.writeInteger(Kind.bucket)
             bucket.encode(into: &buffer)
@@ -103,6 +107,7 @@ extension StrictnessRecord: GossipedRecord {
         let name: Name
         switch try buffer.readFixed(as: UInt8.self) {
         case Kind.redisSetting: name = .redisSetting
+        case Kind.activeActive: name = .activeActive
         case Kind.bucket: name = .bucket(try BucketName(decoding: &buffer))
         default: throw .invalid(field: "strictness record")
         }

@@ -15,7 +15,14 @@ extension Node {
 
     /// Whether a bucket would use ballots with these properties and this value of `strict-redis`.
     mutating func usesBallots(in bucket: ByteBuffer, with properties: BucketProperties?, isRedisStrict: Bool) -> Bool {
-        guard self.clusterID != nil, Self.showsOne(in: bucket, with: properties),
+        self.clusterID != nil && self.isConfiguredStrict(bucket, with: properties, isRedisStrict: isRedisStrict)
+    }
+
+    /// Whether these properties and this value of `strict-redis` make a bucket strict, once the cluster has an ID.
+    mutating func isConfiguredStrict(_ bucket: ByteBuffer, with properties: BucketProperties?, isRedisStrict: Bool)
+        -> Bool
+    {
+        guard Self.showsOne(in: bucket, with: properties),
             self.quorum.forBucket(bucket).hasMajorities(with: properties)
         else { return false }
         return !self.allowsFallbacks(in: bucket, with: properties, isRedisStrict: isRedisStrict)

@@ -41,7 +41,8 @@ extension Node {
             buckets: records.map(\.withoutPropertyVersions), strictness: strictness)
     }
 
-    private func record(of name: BucketName) -> BucketRecord {
+    /// The record in force, or an empty one if no property was ever set.
+    func record(of name: BucketName) -> BucketRecord {
         self.buckets.table[name]
             ?? BucketRecord(
                 name: name, properties: BucketProperties(), version: BucketVersion(counter: 0, node: self.me))
@@ -119,6 +120,11 @@ extension Node {
             do { properties.home = try self.home(home, of: name, after: known.properties.home) } catch {
                 return self.answer(target, .failed(error))
             }
+        }
+        if self.assignsHomes, properties.home == nil, !changes.contains(.home(nil)),
+            !self.isConfiguredStrict(name, with: known.properties), self.isConfiguredStrict(name, with: properties)
+        {
+            properties.home = BucketHome(self.regions.name)
         }
         if properties == known.properties {
             if self.buckets.keepsInFlight == 0 || self.buckets.staged[name] == nil {

@@ -46,6 +46,7 @@ extension Node {
         guard self.startup.phase != .over else { return false }
         let majority = self.quorums.each(\.majority)
         return names.contains { name in
+            if self.awaitsLinks(toWrite: name.bucket) { return true }
             let needed = self.standardWrites(of: name.bucket).raised(to: self.overlap(in: name.bucket))
             return self.expectsOwners(of: name, needed: needed.raised(to: majority))
         }
@@ -61,11 +62,13 @@ extension Node {
         switch request {
         case .get(let get):
             if let id = get.lock, self.transactions.requests[id] != nil { return false }
+            if get.lock != nil, self.awaitsLinks(toWrite: get.name.bucket) { return true }
             return self.awaitsBacklogs || self.needsOwners(request, of: get.name, locks: get.lock != nil)
         case .write(let write):
             // A locked write never waits here, because its lock could expire in the meantime.
             guard !self.isLocked(request) else { return false }
             return self.startup.wouldOvertake(request) || self.delaysWrites
+                || self.awaitsLinks(toWrite: write.name.bucket)
                 || self.needsOwners(request, of: write.name, locks: false)
         case .list(let list): return self.awaitsBacklogs || self.expectsOwners(toList: list.bucket)
         case .admin(let admin): return self.needsConnections(admin)

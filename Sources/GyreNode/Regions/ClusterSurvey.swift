@@ -32,6 +32,8 @@ final class ClusterSurvey {
     private(set) var restoredFrom: Set<NodeID> = []
     /// The `LinkInventory` that was sent to the node that requested the link.
     var sentInventory: LinkInventory?
+    /// The homes to store if the link is made.
+    var homes: LinkHomes?
     /// A collection that the link would make read-only.
     private(set) var largeCollection: ObjectName?
     /// Whether the cluster was found to have no keys.
@@ -166,7 +168,7 @@ extension Node {
     }
 
     /// This cluster's current inventory, including the restore notes that `survey` has read.
-    func inventory(_ survey: ClusterSurvey) -> LinkInventory {
+    mutating func inventory(_ survey: ClusterSurvey) -> LinkInventory {
         var inventory = LinkInventory()
         let removed = self.regions.staged.records.flatMap(\.banned) + self.ringChange.banned
         inventory.nodes = Set(self.membership.members.map(\.node) + self.remoteNodes + removed).sorted()
@@ -179,6 +181,7 @@ extension Node {
             }
         }
         inventory.buckets = self.buckets.staged.records.map(\.withoutPropertyVersions)
+        if self.hasAdoptedCurrent { inventory.strictness = self.linkStrictness(survey) }
         return inventory
     }
 }

@@ -49,7 +49,7 @@ extension Node {
         case .inventory(let inventory): invitation.remoteInventory = inventory
         case .keys(let names, let next) where invitation.join.add(names, next: next, from: .remote):
             invitation.isAwaitingPage = false
-        case .keys, .list: self.close(connection, fault: "the remote node sent an invalid list of keys")
+        case .keys, .list, .homes: self.close(connection, fault: "the remote node sent an invalid list of keys")
         }
     }
 
@@ -82,6 +82,7 @@ extension Node {
         case .list(let position):
             guard let work = survey.beginKeys(from: position) else { return self.close(connection) }
             self.perform(work, for: connection)
+        case .homes(let homes): survey.homes = homes
         case .inventory, .keys: self.close(connection)
         }
     }
@@ -163,9 +164,19 @@ extension Node {
             if let reason = conflicts.objection(toCommonKeys: invitation.join.collisions, isMerging: isMerging) {
                 return self.endInvitation(reason)
             }
+            survey.homes = self.chooseHomes(for: invitation.change, survey, remote: theirs)
+            guard survey.homes != nil else {
+                return self.endInvitation(
+                    "only one region can write a strict bucket, and either cluster may be in use. "
+                        + "Choose with --home \(self.regions.name) or --home \(invitation.change.region), "
+                        + "or use --home none to let all regions write without strict mode between them")
+            }
         }
         // No link is made for a command that was interrupted.
         guard invitation.target != nil else { return }
+        if let homes = survey.homes, theirs.strictness != nil {
+            self.say(.region(.check(.homes(homes))), over: connection)
+        }
         invitation.isConfirmed = true
         self.greet(connection)
     }

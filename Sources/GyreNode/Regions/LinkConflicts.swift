@@ -45,8 +45,10 @@ struct LinkConflicts {
     }
 
     private func collisions(keys: [ObjectName]) -> String? {
-        let theirs = Dictionary(self.remote.inventory.buckets.map { ($0.name, $0.properties) }) { first, _ in first }
-        let buckets = self.local.inventory.buckets.filter { theirs[$0.name] ?? $0.properties != $0.properties }
+        let theirs = Dictionary(self.remote.inventory.buckets.map { ($0.name, $0) }) { first, _ in first }
+        let buckets = self.local.inventory.buckets.filter { record in
+            theirs[record.name].map { Self.conflict(record, $0) } ?? false
+        }
         var parts: [String] = []
         if !keys.isEmpty {
             let examples = keys.prefix(Self.examplesMax).map {
@@ -62,6 +64,14 @@ struct LinkConflicts {
         return "\(self.local.region) and \(self.remote.region) \(parts.joined(separator: ", and ")). "
             + "Linking would overwrite, merge or delete these in both regions. Use --merge if that is intended"
             + (keys.isEmpty ? "" : ". A deleted or expired key counts until its tombstone is garbage-collected")
+    }
+
+    /// Whether merging two records would override an operator's setting. A home that only one of them has does not,
+    /// because an earlier link may have assigned it.
+    private static func conflict(_ first: BucketRecord, _ second: BucketRecord) -> Bool {
+        if let home = first.properties.home, let other = second.properties.home, home != other { return true }
+        return !first.hasOnlyHome && !second.hasOnlyHome
+            && first.withoutHome.properties != second.withoutHome.properties
     }
 
     /// Refuses to link a restored cluster with the source of its backup. A restore writes old values as new writes,

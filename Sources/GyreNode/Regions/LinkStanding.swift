@@ -1,6 +1,7 @@
 import GyreBase
 package import GyreMembership
 package import GyreMessages
+import NIOCore
 
 /// What a node has learned since startup about whether it may use its stored links.
 struct LinkStanding {
@@ -61,9 +62,17 @@ extension Node {
         !self.regions.standing.isSettled && self.now.instant < self.regions.standing.settleBy ?? .distantFuture
     }
 
+    /// Whether writes to `bucket` should wait in the `StartupQueue` until this node has heard that its region is still
+    /// linked.
+    func awaitsLinks(toWrite bucket: ByteBuffer) -> Bool {
+        guard self.startup.phase != .over, self.isAwaitingLinks, !self.regions.isRemoved else { return false }
+        return self.buckets.table.properties(of: bucket)?.home?.region == self.regions.name
+    }
+
     /// Notes when the node first meets another member of its region. Called on every tick.
     mutating func continueStanding() {
         let state = self.regions
+        if self.startup.count > 0 { self.startup.review() }
         let settleBy = self.now.instant.advanced(by: LinkStanding.confirmationMost)
         if state.standing.settleBy == nil { state.standing.settleBy = settleBy }
         guard !state.standing.hasMetRegion, self.hasMetRegion else { return }

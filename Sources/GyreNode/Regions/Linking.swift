@@ -45,6 +45,11 @@ extension Node {
             return "region \(change.region) is unknown; 'gyre region list' shows the linked regions"
         }
         if !change.seeds.isEmpty, let reason = self.objectionToLinks { return reason }
+        if case .region(let home) = change.home, ![self.regions.name, change.region].contains(home),
+            !self.isLinked(with: home)
+        {
+            return "invalid --home \(home.prefix(32)): specify \(self.regions.name), \(change.region) or none"
+        }
         let areAddresses = change.seeds.allSatisfy { PeerAddress(parsing: $0)?.description == $0 }
         return areAddresses && change.seeds.count <= RegionRecord.seedsMax
             ? nil : "specify 1 to \(RegionRecord.seedsMax) addresses in the form HOST:PORT"
@@ -58,7 +63,7 @@ extension Node {
         let linked = self.regions.staged.records.filter { !$0.isRemoved }.map(\.region)
         return self.buckets.table.records.compactMap(\.properties.home?.region).first { !linked.contains($0) }.map {
             "a bucket in region \(self.regions.name) still has the removed region \($0) as its home. "
-                + "Find the bucket with 'gyre status', then run: gyre bucket set BUCKET home=none"
+                + "First run: gyre region move-homes \($0) \(self.regions.name)"
         }
     }
 
@@ -185,6 +190,7 @@ extension Node {
             record.seeds = invitation.change.seeds
             record.seedsVersion = record.seedsVersion &+ 1
             state.invitation = nil
+            if let homes = connection.survey?.homes { self.storeHomes(homes) }
             self.learnLinks(hello.table + [record], isEmpty: connection.survey?.isEmpty ?? false)
             return self.answerWhenKept(invitation.target ?? .nobody)
         }
@@ -205,6 +211,7 @@ extension Node {
         if let reason { return self.refuse(connection, reason) }
         if isNewLink, !self.isChecked(connection) { return }
         self.endLinkRequest(over: connection, as: .accepted)
+        if let homes = connection.survey?.homes { self.storeHomes(homes) }
         self.learnLinks(own.table + hello.table, isEmpty: connection.survey?.isEmpty ?? false)
         self.say(.region(.hello(self.hello(over: connection, invites: hello.invites))), over: connection)
         self.close(connection)

@@ -181,7 +181,7 @@ extension Node {
         }
     }
 
-    private mutating func tellMembers(_ message: PeerMessage) {
+    mutating func tellMembers(_ message: PeerMessage) {
         for node in self.peers.reachable where node != self.me { self.send(node, message) }
     }
 

@@ -30,6 +30,7 @@ extension Node {
             self.counters.overloaded += 1
             return self.answer(target, .failed(.overloaded))
         }
+        if isOn { self.assignHomesForStrictRedis() }
         self.publishStrictness([self.strictness.record(.redisSetting).turned(on: isOn)], replyingTo: target)
         self.reviewStrictBuckets()
     }

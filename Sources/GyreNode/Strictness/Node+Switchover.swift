@@ -88,7 +88,9 @@ extension Node {
 
     /// Starts a new round if the switching buckets, the ring or the members have changed.
     private mutating func updateSwitchRound(_ members: [NodeID]) {
-        let records = self.strictness.table.records.filter { $0.name != .redisSetting && $0.phase == .switching }
+        let records = self.strictness.table.records.filter {
+            if case .bucket = $0.name { $0.phase == .switching } else { false }
+        }
         guard !records.isEmpty, self.ringChange.state.next == nil else { return self.endSwitchRound() }
         let words = [self.ringEpoch, self.ring.hash] + members.map(\.rawValue) + records.map(\.fingerprint)
         let id = words.reduce(0) { StableHash.xxh3($1, seed: $0) } | 1

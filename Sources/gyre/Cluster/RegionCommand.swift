@@ -8,7 +8,7 @@ import GyreReports
 struct RegionCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "region", abstract: "Link clusters in different regions and show their replication lag.",
-        subcommands: [Add.self, List.self, Wait.self, Remove.self])
+        subcommands: [Add.self, List.self, Wait.self, MoveHomes.self, Remove.self])
 
     struct Add: AsyncParsableCommand {
         static let configuration = CommandConfiguration(
@@ -18,7 +18,10 @@ struct RegionCommand: AsyncParsableCommand {
                 Run this command once, in either region. Both clusters must run with --region and with the same \
                 --cluster and --partitions. Their keys, users and bucket properties are merged.
 
-                The command first compares the two clusters, so all nodes of both must be up.
+                The command first compares the two clusters, so all nodes of both must be up. Every strict bucket \
+                without a home region gets one, including the Redis databases. Other regions can then only read it.
+
+                For a region that is already linked, the command only replaces its addresses.
                 """
         )
 
@@ -30,6 +33,13 @@ struct RegionCommand: AsyncParsableCommand {
                 different properties for a bucket.
                 """)
         var merge = false
+        @Option(
+            help: ArgumentHelp(
+                """
+                Region that writes the strict buckets, or none to let all regions write them without strict mode \
+                between regions. Defaults to the region that has keys, or to this one if neither has any.
+                """, valueName: "region"))
+        var home: String?
         @Option(name: .customLong("for"), help: "Timeout for comparing the two clusters, such as 30s or 10m.")
         var most = TimeText(seconds: 3_600)
         @OptionGroup var cluster: ClusterOptions
@@ -42,10 +52,46 @@ struct RegionCommand: AsyncParsableCommand {
                 return seed.description
             }
             guard !seeds.isEmpty else { throw ValidationError("specify the HOST:PORT of a node in the other region") }
+            let home: HomeChoice? = self.home.map { $0 == "none" ? .activeActive : .region($0) }
             try await RegionCommand.change(
-                RegionChange(region: self.region, seeds: seeds, isForced: self.merge), self.cluster,
+                RegionChange(region: self.region, seeds: seeds, isForced: self.merge, home: home), self.cluster,
                 limit: self.most.duration,
                 "is linked; to wait until both regions have all keys, run: gyre region wait")
+        }
+    }
+
+    struct MoveHomes: AsyncParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "move-homes", abstract: "Move all buckets from one home region to another.",
+            discussion: """
+                Each bucket is read-only until the new home has received the writes of the old one. If the command \
+                is interrupted, run it again.
+                """)
+
+        @Argument(help: "Current home region.") var from: String
+        @Argument(help: "New home region, or none to let all regions write.") var to: String
+        @Flag(help: "Move the homes without waiting for the old region's last writes.") var force = false
+        @OptionGroup var cluster: ClusterOptions
+
+        func validate() throws {
+            let names = self.to == "none" ? [self.from] : [self.from, self.to]
+            if let reason = names.compactMap(RegionRecord.objection).first { throw ValidationError(reason) }
+        }
+
+        func run() async throws {
+            try await self.cluster.withClient { client in
+                // An interrupted command can have left a bucket on its way to the new home.
+                let names = try await client.buckets()
+                    .filter { $0.home == self.from || $0.home == self.to && $0.isHomeMoving }.map(\.name)
+                for name in names {
+                    try await client.setHome(
+                        of: name, to: self.to == "none" ? nil : self.to, force: self.force,
+                        timeout: max(.seconds(60), self.cluster.timeout.duration))
+                }
+                let document = JSONText.object([("moved", .list(names.map(JSONText.text)))])
+                StandardStreams.writeLine(
+                    self.cluster.json ? document.line : "set home=\(self.to) on \(RegionCommand.text(of: names))")
+            }
         }
     }
 
@@ -133,6 +179,10 @@ struct RegionCommand: AsyncParsableCommand {
         return summary
     }
 
+    private static func text(of buckets: [String]) -> String {
+        buckets.count == 1 ? "bucket \(buckets[0].debugDescription)" : "\(buckets.count) buckets"
+    }
+
     private static func change(_ change: RegionChange, _ cluster: ClusterOptions, limit: Duration, _ result: String)
         async throws
     {
@@ -141,6 +191,13 @@ struct RegionCommand: AsyncParsableCommand {
             try await client.changeRegions(change, timeout: max(.seconds(10), cluster.timeout.duration), limit: limit)
             let document = JSONText.object([("region", .text(change.region)), ("linked", .bool(!change.seeds.isEmpty))])
             StandardStreams.writeLine(cluster.json ? document.line : "region \(change.region) \(result)")
+            guard !cluster.json, !change.seeds.isEmpty else { return }
+            // The link is made, so a failure to list the buckets must not fail the command.
+            let buckets = (try? await client.buckets()) ?? []
+            for home in Set(buckets.compactMap(\.home)).sorted() {
+                let names = buckets.filter { $0.home == home }.map(\.name)
+                StandardStreams.writeLine("only region \(home) accepts writes to \(Self.text(of: names))")
+            }
         }
     }
 }

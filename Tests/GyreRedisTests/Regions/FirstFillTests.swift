@@ -57,7 +57,7 @@ struct FirstFillTests {
         try self.writeKeys(in: regions)
         try regions.ask(["SET own v"], in: 1)
         try regions.clusters[1].setDiskRoom(DiskRoom(freeBytes: 0, sizeBytes: 1 << 30), of: 0)
-        try #require(try regions.add(1) == self.passed)
+        try #require(try regions.add(1, home: .region("eu")) == self.passed)
         // The first comparison ends in this time, and has given up all records.
         try regions.wait(.seconds(30))
         #expect(regions.awaitedRegions(in: 1) == [nil])
@@ -91,7 +91,7 @@ struct FirstFillTests {
     @Test func anUpgradeBeginsNoFill() throws {
         let regions = try LinkedRegions(nodes: [1, 1], format: .previous)
         try self.writeKeys(in: regions)
-        try #require(try regions.add(1) == self.passed)
+        try #require(try regions.add(1, home: .activeActive) == self.passed)
         try regions.settle()
         for cluster in regions.clusters {
             try cluster.restart(format: .current)

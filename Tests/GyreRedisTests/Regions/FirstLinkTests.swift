@@ -21,7 +21,7 @@ struct FirstLinkTests {
             try self.fill("k\(region)-", count: 20, in: region, of: regions)
             try self.set(.sloppy(false), in: region, of: regions)
         }
-        #expect(try regions.add(1).refusal == nil)
+        #expect(try regions.add(1, home: .region("eu")).refusal == nil)
         try regions.settle()
         try regions.expect(["DBSIZE"], ":40")
     }
@@ -47,7 +47,7 @@ struct FirstLinkTests {
         }
         #expect(try regions.add(1 - asked, to: asked).refusal?.contains("'shared' in bucket 'redis'") == true)
         #expect(regions.links(of: 0) + regions.links(of: 1) == [])
-        #expect(try regions.add(1 - asked, to: asked, merges: true).refusal == nil)
+        #expect(try regions.add(1 - asked, to: asked, merges: true, home: .region("eu")).refusal == nil)
         try regions.settle()
     }
 
@@ -83,7 +83,7 @@ struct FirstLinkTests {
     @Test func aCheckOutlastsItsRequestAndLinksOnlyWhileACommandWaits() throws {
         let regions = try LinkedRegions(nodes: [1, 1])
         for region in 0..<2 { try self.fill("k\(region)-", count: 5, in: region, of: regions) }
-        let request = RegionChange(region: "us", seeds: ["10.0.1.1:7400"]).request
+        let request = RegionChange(region: "us", seeds: ["10.0.1.1:7400"], home: .region("eu")).request
         #expect(try regions.ask(request, in: 0, timeout: .milliseconds(400)) == .failed(.timeout))
         try regions.wait(.seconds(7))
         #expect(regions.links(of: 0) + regions.links(of: 1) == [])

@@ -90,7 +90,7 @@ struct HomeTests {
         try regions.set(.writes(.one), in: 0)
         try regions.set(.primaryWrites(.all), in: 1)
         #expect(try regions.add(1).refusal?.contains("different properties for bucket 'redis'") == true)
-        #expect(try regions.add(1, merges: true).refusal == nil)
+        #expect(try regions.add(1, merges: true, home: .activeActive).refusal == nil)
         try regions.settle()
         for record in try regions.records() {
             #expect(record.properties.writes == .one)

@@ -6,10 +6,12 @@ import NIOCore
 import Testing
 
 extension LinkedRegions {
-    /// Regions with so many nodes each, whose links are up.
+    /// Active-active regions with the given node counts, whose links are up.
     static func linked(_ nodes: [Int], seed: UInt64 = 1, logBytes: UInt64 = 1 << 20) throws -> LinkedRegions {
         let regions = try LinkedRegions(nodes: nodes, seed: seed, logBytes: logBytes)
-        for region in nodes.indices.dropFirst() { try #require(try regions.add(region) == .inquired(ByteBuffer())) }
+        for region in nodes.indices.dropFirst() {
+            try #require(try regions.add(region, home: .activeActive) == .inquired(ByteBuffer()))
+        }
         try regions.settle()
         return regions
     }

@@ -127,7 +127,7 @@ struct RegionListTests {
         let regions = try LinkedRegions(nodes: [1, 1, 1])
         let queue = Queue(regions)
         try queue.push(20, in: [region])
-        for other in [1, 2] { try #require(try regions.add(other).refusal == nil) }
+        for other in [1, 2] { try #require(try regions.add(other, home: .activeActive).refusal == nil) }
         try regions.settle()
         try regions.sever(region)
         #expect(try queue.push(40, in: [region]) == [])

@@ -31,7 +31,7 @@ struct RegionTests {
 
     @Test func theCurrentFormatIsNotAdoptedUntilAllRegionsReadIt() throws {
         let regions = try LinkedRegions(nodes: [1, 1, 1], format: .previous)
-        for region in 1...2 { try #require(try regions.add(region).refusal == nil) }
+        for region in 1...2 { try #require(try regions.add(region, home: .activeActive).refusal == nil) }
         try regions.settle()
         for (region, cluster) in regions.clusters.enumerated() {
             #expect(!regions.clusters.contains { $0.hasAdoptedCurrent })

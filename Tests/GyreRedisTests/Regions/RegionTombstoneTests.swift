@@ -9,7 +9,9 @@ import Testing
 struct RegionTombstoneTests {
     private func link(_ nodes: [Int], resends: Bool) throws -> LinkedRegions {
         let regions = try LinkedRegions(nodes: nodes, hasDefaultIntervals: true, resendsTombstones: resends)
-        for region in nodes.indices.dropFirst() { try #require(try regions.add(region).refusal == nil) }
+        for region in nodes.indices.dropFirst() {
+            try #require(try regions.add(region, home: .activeActive).refusal == nil)
+        }
         try regions.settle()
         return regions
     }

@@ -67,7 +67,7 @@ struct RegionRemovalTests {
             try regions.wait(.milliseconds(25))
             replies.insert(try regions.ask(["SELECT 1", "SET lock me"], in: 1).split(separator: " ")[1])
         }
-        #expect(replies == ["-NOTMEMBER", isRemoved ? "-READONLY" : "+OK"])
+        #expect(replies == [isRemoved ? "-READONLY" : "+OK"])
         #expect(try regions.ask(["SET other 1"], in: 1) == "+OK")
         _ = try regions.ask(.admin(.bucketSet(bucket, [.home(nil)])), in: 1)
         #expect(try regions.ask(["SELECT 1", "SET lock me"], in: 1) == "+OK +OK")

@@ -26,7 +26,7 @@ LARGE = pytest.param(int(os.environ.get("REGION_KEYS", "300000")), marks=[pytest
 
 
 class Linked:
-    """The regions `eu` and `us`, linked after eu has received `keys` keys and us the key `own`."""
+    """The active-active regions `eu` and `us`, linked after eu has received `keys` keys and us the key `own`."""
 
     def __init__(self, launcher, keys):
         self.keys = keys
@@ -35,7 +35,7 @@ class Linked:
         self.us = self.network.region("us")
         run_all(self.eu[0], (["SET", f"k{n}", f"{n:0100}"] for n in range(keys)))
         run_all(self.us[0], [["SET", "own", "us"]])
-        admin(self.eu[1], "region", "add", "us", remote_address(self.us[2]))
+        admin(self.eu[1], "region", "add", "us", remote_address(self.us[2]), "--home=none")
         catch_up(self.eu)
         # Read at once, because tests change these keys.
         self.copied = run_all(self.us[1], (["GET", f"k{n}"] for n in range(keys)))

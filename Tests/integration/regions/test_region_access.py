@@ -57,7 +57,8 @@ def test_a_link_is_suspended_when_one_region_starts_to_require_logins(cluster):
     link(eu, us)
     wait_for_link(eu, us)
     eu.restart(auth="on")
-    admin(eu, "put", "--bucket=redis", "wage", "100")
+    # The restarted home region first waits for news from the other one.
+    until(lambda: eu.gyre("put", "--bucket=redis", "wage", "100", admin=True, code=None).code == 0, "eu accepts writes")
     admin(us, "user", "add", "stranger", "--grant=admin:*")
     wait_for_mismatch(eu, us)
     assert us.client()("GET", "wage") is None

@@ -8,7 +8,7 @@ def test_regions_remove_expired_keys_by_the_earliest_clock(cluster):
     (eu,) = cluster(1, region="eu", **options)
     (us,) = cluster(1, region="us", **options)
     us.restart(env=cluster.clock_offset(600))
-    until(lambda: eu.gyre("region", "add", "us", us.address, code=None).code == 0, "the regions are linked")
+    until(lambda: eu.gyre("region", "add", "us", us.address, "--home=none", code=None).code == 0, "the regions are linked")
     # A write in us advances the timestamps of eu to the time of us. After that, us regards the writes of eu as recent.
     assert served(lambda: us.client()("SET", "from us", "v")) == "OK"
     client = eu.client()

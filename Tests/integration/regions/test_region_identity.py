@@ -158,14 +158,14 @@ def test_one_common_key_among_many_needs_merge(cluster):
     assert "such as 'shared' in bucket 'redis'." in add(eu, us, code=64)
     us.client()("DEL", "shared")
     wait_for_collection(us)
-    add(eu, us)
+    add(eu, us, "--home=eu")
 
 
 def test_a_copy_of_a_region_does_not_take_over_the_link(cluster):
     (eu,) = region(cluster, "eu")
     (us,) = region(cluster, "us")
     fill(us, 100)
-    link(eu, us)
+    link(eu, us, "--home=none")
     wait_until_idle(us)
     copy = start_copy(cluster, us, snapshot(us, cluster.directory / "staging"))
     assert served(lambda: copy.client()("FLUSHALL")) == "OK"
@@ -183,7 +183,7 @@ def test_a_copy_of_a_region_does_not_take_over_the_link(cluster):
 def test_a_copy_with_links_off_stays_unlinked_without_the_setting(cluster):
     (eu,) = region(cluster, "eu")
     (us,) = region(cluster, "us")
-    link(eu, us)
+    link(eu, us, "--home=none")
     us.stop()
     copy = start_copy(cluster, us, shutil.copytree(us.data, cluster.directory / "staging"), region_links="off")
     until(lambda: regions(copy)["region_removed"] == "links_off", "the copy has unlinked itself")
@@ -221,7 +221,7 @@ def test_a_region_that_was_put_back_does_not_link_through_a_new_node(cluster):
 def test_a_removed_region_that_comes_back_grants_no_locks_of_its_former_home(cluster):
     (eu,) = region(cluster, "eu")
     (us,) = region(cluster, "us")
-    link(eu, us)
+    link(eu, us, "--home=none")
     admin(us, "bucket", "set", "redis:1", "home=us")
     admin(us, "region", "wait")
     us.stop()

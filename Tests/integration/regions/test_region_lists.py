@@ -37,7 +37,7 @@ def labels(node):
 def test_pushes_from_both_regions_are_stored_once(cluster):
     (eu,) = cluster(1, prefix="eu", region="eu", partitions=64)
     (us,) = cluster(1, prefix="us", region="us", partitions=64)
-    eu.gyre("region", "add", "us", us.address, admin=True, timeout=120)
+    eu.gyre("region", "add", "us", us.address, "--home=none", admin=True, timeout=120)
     earlier = push(us, [f"old{n}" for n in range(180)])
     assert len(earlier) * ELEMENT_BYTES > 33 << 20
     catch_up(us)

@@ -27,7 +27,6 @@ def test_a_forced_home_survives_another_change_in_the_old_home(cluster):
     eu = region(cluster, "eu")
     us = region(cluster, "us")
     link(eu, us)
-    admin(eu, "bucket", "set", "redis", "home=eu")
     until(lambda: show(us)["home"] == "eu", "us knows the home")
 
     # The regions never run at the same time, so neither learns of the other's change.
@@ -69,7 +68,7 @@ def test_both_regions_audit_each_step_of_a_link_once(cluster, tmp_path):
     for node in eu, us:
         assert served(lambda node=node: node.client()("SET", "secret-key", 1)) == "OK"
     assert "secret-key" in admin(eu, "region", "add", "us", us.address, code=64)
-    admin(eu, "region", "add", "us", us.address, "--merge")
+    admin(eu, "region", "add", "us", us.address, "--merge", "--home=eu")
     admin(eu, "region", "wait")
     us.restart()
     link(eu, us)

@@ -35,7 +35,7 @@ def regions(module_cluster):
     us = module_cluster(3, prefix="us", region="us", partitions=16)
     before = Text("before", eu[0])
     before.change(eu[1], 1)
-    eu[0].gyre("region", "add", "us", us[0].address)
+    eu[0].gyre("region", "add", "us", us[0].address, "--home=none")
     return eu, us, before
 
 

@@ -130,7 +130,7 @@ def test_format_14_full_list_grows_into_segments(cluster):
 def test_format_15_store_is_copied_to_a_new_region(cluster):
     eu = serve(cluster, extract("format15", cluster.directory), region="eu")
     us = serve(cluster, cluster.directory / "us", region="us")
-    eu.gyre("region", "add", "us", us.address, "--timeout=10s")
+    eu.gyre("region", "add", "us", us.address, "--home=none", "--timeout=10s")
     eu.gyre("region", "wait", "--for=120s", "--timeout=10s")
     assert us.json("bucket", "show", "carts", "--timeout=10s")["ttl_s"] == 604800
     eu.kill()
@@ -237,6 +237,7 @@ def test_format_22_regions_exchange_their_unsent_changes_and_keep_removed_increm
 
     # The nodes have other addresses than in the recording.
     eu.gyre("region", "add", "us", us.address)
+    us.gyre("region", "add", "eu", eu.address)
     # One region has removed a member of 10 while the other added 1 to it.
     check_both_regions({"removed": "1", "m1": "13"})
     until(lambda: {disk_format(eu.data), disk_format(us.data)} == {CURRENT_FORMAT}, "both regions have raised their format")

@@ -87,10 +87,13 @@ package final class LinkedRegions {
 
     /// Links `region` to the region `asked`, as `gyre region add` does.
     @discardableResult
-    package func add(_ region: Int, to asked: Int = 0, merges: Bool = false) throws(Violation) -> ClientResponse {
+    package func add(_ region: Int, to asked: Int = 0, merges: Bool = false, home: HomeChoice? = nil) throws(Violation)
+        -> ClientResponse
+    {
         let world = self.worlds[region]
+        let seed = world.witness ?? world.nodes[0]
         let change = RegionChange(
-            region: world.plan.regions.name, seeds: [world.nodes[0].address.description], isForced: merges)
+            region: world.plan.regions.name, seeds: [seed.address.description], isForced: merges, home: home)
         return try self.ask(change.request, in: asked)
     }
 

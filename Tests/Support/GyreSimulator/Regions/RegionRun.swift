@@ -117,7 +117,7 @@ final class RegionRun {
         }
         try regions.wait(.seconds(1))
         for region in self.worlds.indices.dropFirst() {
-            if case .failed(let failure) = try regions.add(region) {
+            if case .failed(let failure) = try regions.add(region, home: .activeActive) {
                 throw Violation("INV 28", "cannot link the regions: \(failure)")
             }
         }
@@ -188,6 +188,10 @@ final class RegionRun {
         try regions.wait(.seconds(8))
         try self.expect("INV 8", regions) {
             self.worlds.first { !$0.isAgreed }.map { "the nodes of \($0.plan.regions.name) do not agree on the ring" }
+        }
+        // If all of a region's machines were replaced during a cut, the operator must supply their addresses.
+        for region in self.worlds.indices where self.worlds[region].members.allSatisfy(\.isLate) {
+            for other in self.worlds.indices where other != region { try regions.add(region, to: other) }
         }
         for region in self.worlds.indices where regions.removals(in: region).contains(where: { $0 != nil }) {
             throw Violation("copies", "region \(LinkedRegions.names[region]) unlinked itself for no reason")
