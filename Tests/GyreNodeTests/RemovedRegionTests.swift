@@ -1,4 +1,5 @@
 import GyreBase
+import GyreMembership
 import GyreMessages
 import GyreNode
 import Testing
@@ -10,7 +11,7 @@ import Testing
         try cluster.restart(0)
         cluster.advance(.seconds(3))
         // Region 2 of the document says that it has removed this one.
-        cluster.deliver(0, .link(.opened(1, dialled: nil)))
+        cluster.deliver(0, .link(.opened(1, dialled: PeerAddress(host: "us1", port: 7_400))))
         cluster.deliver(0, .link(.received(1, .region(.refused(reason: "removed", by: 2)))))
         let removal = cluster.nodes[0].node.regionRemoval
         try #require(removal == .removed)

@@ -117,8 +117,13 @@ extension Node {
         {
             self.learnLinks(hello.table)
         }
+        if let address = connection.dialled {
+            state[hello.region]?.dialled[hello.node] = DialledProcess(incarnation: hello.incarnation, address: address)
+        }
         guard self.admits(hello, over: connection), let remote = state[hello.region] else { return }
+        // Answer even a process that is then refused, because it must have dialed this one before it admits it.
         if connection.dialled == nil { self.greet(connection) }
+        if let reason = self.objection(toUndialled: hello, of: remote) { return self.refuse(connection, reason) }
         if let other = remote.connection(to: hello.node), let known = other.hello {
             // There are two connections to this node. The tie breakers make both ends close the same one.
             if known.tieBreaker ^ other.tieBreaker < hello.tieBreaker ^ connection.tieBreaker {
@@ -142,7 +147,10 @@ extension Node {
             reason = "\(self.membership.me.name) has no record of this region link"
         } else if record?.banned.contains(hello.node) ?? false {
             reason = "node \(hello.node) was removed from its region"
-        } else if let objection = self.copyObjection(to: hello) {
+        } else if let objection = self.rivalObjection(to: hello) {
+            self.refuse(connection, objection)
+            return false
+        } else if self.regions[hello.region]?.hasDialled(hello) == true, let objection = self.diskObjection(to: hello) {
             self.refuse(connection, objection)
             return false
         } else if let difference = self.hello(over: connection).difference(from: hello) {
@@ -182,18 +190,7 @@ extension Node {
         let state = self.regions
         let isNewLink = state[hello.region] == nil
         let own = self.hello(over: connection, invites: hello.invites)
-        guard connection.dialled == nil else {
-            self.close(connection)
-            guard let invitation = state.invitation, invitation.change.region == hello.invites,
-                var record = hello.table.first(where: { $0.name == hello.region })
-            else { return }
-            record.seeds = invitation.change.seeds
-            record.seedsVersion = record.seedsVersion &+ 1
-            state.invitation = nil
-            if let homes = connection.survey?.homes { self.storeHomes(homes) }
-            self.learnLinks(hello.table + [record], isEmpty: connection.survey?.isEmpty ?? false)
-            return self.answerWhenKept(invitation.target ?? .nobody)
-        }
+        guard connection.dialled == nil else { return self.onAcceptance(hello, over: connection) }
         if isNewLink { connection.requestingRegion = hello.regionName }
         var reason = own.difference(from: hello) ?? own.objection(toJoining: hello) ?? self.objection(toAccessOf: hello)
         if reason == nil {
@@ -212,9 +209,30 @@ extension Node {
         if isNewLink, !self.isChecked(connection) { return }
         self.endLinkRequest(over: connection, as: .accepted)
         if let homes = connection.survey?.homes { self.storeHomes(homes) }
-        self.learnLinks(own.table + hello.table, isEmpty: connection.survey?.isEmpty ?? false)
+        // For an existing link, the sender may be a copy, whose table must not reach the regions.
+        if isNewLink { self.learnLinks(own.table + hello.table, isEmpty: connection.survey?.isEmpty ?? false) }
         self.say(.region(.hello(self.hello(over: connection, invites: hello.invites))), over: connection)
         self.close(connection)
+    }
+
+    /// Completes a `gyre region add` that the invited node has accepted.
+    private mutating func onAcceptance(_ hello: LinkHello, over connection: RemoteConnection) {
+        let state = self.regions
+        self.close(connection)
+        guard let invitation = state.invitation, invitation.change.region == hello.invites,
+            var record = hello.table.first(where: { $0.name == hello.region })
+        else { return }
+        if let objection = self.copyObjection(to: hello) { return self.endInvitation(objection.reason) }
+        state.invitation = nil
+        if let homes = connection.survey?.homes { self.storeHomes(homes) }
+        if let remote = state[hello.region] {
+            self.replaceSeeds(of: remote, with: invitation.change.seeds)
+        } else {
+            record.seeds = invitation.change.seeds
+            record.seedsVersion &+= 1
+            self.learnLinks(hello.table + [record], isEmpty: connection.survey?.isEmpty ?? false)
+        }
+        self.answerWhenKept(invitation.target ?? .nobody)
     }
 
     mutating func refuse(_ connection: RemoteConnection, _ reason: String, isRemoved: Bool = false) {

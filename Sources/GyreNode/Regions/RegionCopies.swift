@@ -4,7 +4,7 @@ import GyreStorage
 import NIOCore
 
 /// Detects nodes of other regions that run on copies of disks (docs/internals/regions.md). A copy has the IDs of its
-/// original, so only its incarnation and its dot ceiling (the end of its leased dots) tell them apart.
+/// original, so only its address, its incarnation and its dot ceiling (the end of its leased dots) tell them apart.
 extension Node {
     /// Why a node of a linked region is refused, and whether its whole region must unlink itself.
     struct CopyObjection {
@@ -25,12 +25,21 @@ extension Node {
     /// Returns the reason to refuse the sender of `hello` as a possible copy. Returns nil if it is the only process of
     /// its node, and its disk has everything that the node has reported before.
     mutating func copyObjection(to hello: LinkHello) -> CopyObjection? {
-        guard let remote = self.regions[hello.region] else { return nil }
-        let incarnation = hello.incarnations.last?.number ?? 0
-        if let open = remote.connection(to: hello.node), open.hello?.incarnations.last?.number ?? 0 != incarnation {
-            return self.objection(toRival: incarnation, of: open)
-        }
-        guard let known = remote.note.nodes.first(where: { $0.member.node == hello.node }),
+        self.rivalObjection(to: hello) ?? self.diskObjection(to: hello)
+    }
+
+    /// Returns the reason to refuse the sender of `hello` if another process of its node is connected.
+    mutating func rivalObjection(to hello: LinkHello) -> CopyObjection? {
+        guard let open = self.regions[hello.region]?.connection(to: hello.node),
+            open.hello?.incarnation != hello.incarnation
+        else { return nil }
+        return self.objection(toRival: hello.incarnation, of: open)
+    }
+
+    /// Returns the reason to refuse the sender of `hello` if its disk lacks something that its node has reported.
+    mutating func diskObjection(to hello: LinkHello) -> CopyObjection? {
+        guard let remote = self.regions[hello.region],
+            let known = remote.note.nodes.first(where: { $0.member.node == hello.node }),
             known.isAhead(of: hello.incarnations)
         else { return nil }
         let disk = "the disk of \(known.member.name) in region \(remote.record.region) was restored from an older copy"

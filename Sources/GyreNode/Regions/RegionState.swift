@@ -111,6 +111,8 @@ final class RemoteRegion {
     /// `ClusterClock.origin` computes. It is kept during an outage, and is nil until the region first answers.
     private(set) var clockOrigin: Int64?
     var outage: Outage?
+    /// The process of each node that this process has last dialed. No other one is admitted.
+    var dialled: [NodeID: DialledProcess] = [:]
     /// When each node of the region last reported its dot ceiling to this process.
     var pingedAt: [NodeID: Instant] = [:]
     /// When a node of the region was last refused because of the authentication modes.

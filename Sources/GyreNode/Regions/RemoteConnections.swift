@@ -103,6 +103,7 @@ extension Node {
         guard state.kept != nil, obstacle == nil, !self.draining, !self.isBanned else { return }
         let open = Set(state.connections.values.compactMap { $0.dialled?.description })
         for remote in state.remotes {
+            self.refreshSeeds(of: remote)
             let missing = remote.members.filter { remote.connection(to: $0.node) == nil }.map(\.address)
             let taken = remote.members.filter { remote.connection(to: $0.node) != nil }.map(\.address)
             for address in missing + (remote.connections.isEmpty ? remote.record.seeds : [])
@@ -144,12 +145,14 @@ extension Node {
     // MARK: - Messages
 
     private mutating func onRemoteMessage(_ message: PeerMessage, over connection: RemoteConnection) {
+        // A process that was neither dialed nor admitted may be a copy, which must not unlink this region.
+        let mayUnlink = connection.dialled != nil || connection.hello != nil
         if case .region(.refused(let reason, let region)) = message {
-            if region.flatMap({ self.regions[$0] }) != nil { self.unlinkOwnRegion(.removed) }
+            if mayUnlink, region.flatMap({ self.regions[$0] }) != nil { self.unlinkOwnRegion(.removed) }
             return self.close(connection, fault: reason)
         }
         if case .region(.copyRefused(let reason, let region, let cause)) = message {
-            if self.regions[region] != nil, self.linkObstacle == nil { self.unlinkOwnRegion(cause) }
+            if mayUnlink, self.regions[region] != nil, self.linkObstacle == nil { self.unlinkOwnRegion(cause) }
             return self.close(connection, fault: reason)
         }
         guard let hello = connection.hello, let remote = self.regions[hello.region] else {
@@ -209,7 +212,7 @@ extension Node {
             self.clocks.cluster.observe(HybridTime(rawValue: date), at: self.now)
             if let index = remote.note.nodes.firstIndex(where: { $0.member.node == hello.node }) {
                 remote.note.nodes[index].ceiling = max(remote.note.nodes[index].ceiling, ceiling)
-                remote.note.nodes[index].incarnation = hello.incarnations.last?.number ?? 0
+                remote.note.nodes[index].incarnation = hello.incarnation
                 remote.note.nodes[index].format = hello.format
                 remote.pingedAt[hello.node] = self.now.instant
             }
@@ -259,6 +262,7 @@ extension Node {
             return known
         }
         remote.incoming.keep(only: view.members.map(\.node))
+        remote.dialled = remote.dialled.filter { node, _ in view.members.contains { $0.node == node } }
         remote.pingedAt = remote.pingedAt.filter { node, _ in view.members.contains { $0.node == node } }
     }
 }

@@ -5,11 +5,14 @@ import GyreNode
 /// Starts copies of regions, and restores regions from copies. Both use the disks that `RedisCluster.copyDisks` has
 /// saved.
 extension LinkedRegions {
-    /// Starts a copy of a region in a network of its own, from which it reaches the other regions. Returns its index in `clusters`.
-    package func startCopy(of region: Int, hasLinksOff: Bool = false) throws(Violation) -> Int {
+    /// Starts a copy of a region in a network of its own, from which it reaches the other regions. Returns its index in
+    /// `clusters`. Unless `isMoved` is set, each copied node answers at its original's address while that is down.
+    package func startCopy(of region: Int, hasLinksOff: Bool = false, isMoved: Bool = false) throws(Violation) -> Int {
         let source = self.worlds[region]
+        var plan = source.plan
+        if isMoved { plan.network = self.clusters.count }
         let world = SimWorld(
-            options: source.options, plan: source.plan, keys: ["unused"], bucketRandom: source.bucketRandom)
+            options: source.options, plan: plan, keys: ["unused"], bucketRandom: source.bucketRandom)
         world.queue.pass(to: self.now)
         for (machine, original) in zip(world.nodes, source.nodes) {
             machine.loseDisk(original.copy ?? original.disk, newID: original.id)
@@ -56,6 +59,12 @@ extension LinkedRegions {
         try world.stop(node, losingPower: false)
         world.nodes[node].hasLinksOff = hasLinksOff
         try world.start(node)
+    }
+
+    /// Restarts a node on an empty disk, which gives it a new identity at the same address.
+    package func wipe(_ node: Int, of region: Int) throws(Violation) {
+        try self.worlds[region].loseDisk(of: node)
+        try self.worlds[region].start(node)
     }
 
     /// Starts a new node in a region. Returns false if the region has no spare machine.
