@@ -47,6 +47,8 @@ package enum RegionMessage: Field, Hashable, Sendable {
     case mergedWithGaps(tag: UInt64, but: [Unmerged], [JournalGap])
     /// Tells a member of the same region about every `FirstFill` that the sender knows of.
     case fills([FirstFill])
+    /// Tells a new member of the same region what the nodes of another region have reported to the sender.
+    case remoteNodes(region: UInt64, [RemoteNode])
 
     package func encode(into writer: inout ByteWriter) {
         // On the wire; never renumber.
@@ -70,6 +72,7 @@ package enum RegionMessage: Field, Hashable, Sendable {
         case .changes(let tag, let records, let exact): writer.write(UInt64(18), tag, records, exact)
         case .mergedWithGaps(let tag, let but, let gaps): writer.write(UInt64(19), tag, but, gaps)
         case .fills(let fills): writer.write(UInt64(20), fills)
+        case .remoteNodes(let region, let nodes): writer.write(UInt64(21), region, nodes)
         }
     }
 
@@ -94,6 +97,7 @@ package enum RegionMessage: Field, Hashable, Sendable {
         case 18: self = try .changes(tag: reader.read(), reader.read(), exact: reader.read())
         case 19: self = try .mergedWithGaps(tag: reader.read(), but: reader.read(), reader.read())
         case 20: self = try .fills(reader.read())
+        case 21: self = try .remoteNodes(region: reader.read(), reader.read())
         default: throw .invalid(field: "region message")
         }
     }

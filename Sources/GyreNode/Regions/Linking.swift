@@ -124,6 +124,7 @@ extension Node {
         // Answer even a process that is then refused, because it must have dialed this one before it admits it.
         if connection.dialled == nil { self.greet(connection) }
         if let reason = self.objection(toUndialled: hello, of: remote) { return self.refuse(connection, reason) }
+        if let reason = self.objection(toUncheckedRegion: remote, of: hello) { return self.refuse(connection, reason) }
         if let other = remote.connection(to: hello.node), let known = other.hello {
             // There are two connections to this node. The tie breakers make both ends close the same one.
             if known.tieBreaker ^ other.tieBreaker < hello.tieBreaker ^ connection.tieBreaker {

@@ -8,37 +8,6 @@ package struct RegionDocumentError: Error, CustomStringConvertible {
     package let description: String
 }
 
-/// What a node stores about a node of another region.
-struct RemoteNode: Field, Equatable {
-    var member: RemoteMember
-    /// The remote node's last reported incarnation, dot ceiling and supported format. All are 0 before its first
-    /// report.
-    var incarnation: UInt64 = 0
-    var ceiling: UInt64 = 0
-    var format: UInt64 = 0
-
-    init(_ member: RemoteMember) { self.member = member }
-
-    /// Whether the remote node has reported progress that a disk with these `incarnations` lacks, as an old copy would.
-    func isAhead(of incarnations: [NodeIncarnation]) -> Bool {
-        guard let index = incarnations.firstIndex(where: { $0.number == self.incarnation }) else {
-            return self.incarnation != 0 && incarnations.contains { $0.floor < self.ceiling }
-        }
-        return incarnations[(index + 1)...].contains { $0.floor < self.ceiling }
-    }
-
-    func encode(into writer: inout ByteWriter) {
-        writer.write(self.member, self.incarnation, self.ceiling, self.format)
-    }
-
-    init(decoding reader: inout ByteReader) throws(DecodeError) {
-        self.member = try reader.read()
-        self.incarnation = try reader.read()
-        self.ceiling = try reader.read()
-        self.format = try reader.read()
-    }
-}
-
 /// What a node stores about a link.
 struct RegionNote: Field, Equatable {
     let region: UInt64

@@ -163,6 +163,8 @@ final class RegionState {
     /// The linked regions, in the order of their records.
     var remotes: [RemoteRegion] = []
     var fills: FirstFills
+    /// What a member has told this node about the nodes of regions whose links it has not stored yet.
+    var inheritedNodes: [UInt64: [RemoteNode]] = [:]
     var incarnations: [NodeIncarnation]
     /// The stored document with the current incarnation added, until it is written back; nil without links.
     var startDocument: RegionDocument?

@@ -63,6 +63,7 @@ extension Node {
             if table == self.regions.table.hash { self.beginFlush(tag, homes, for: node) }
         case .flushed(let tag): self.onFlushed(tag, by: node)
         case .fills(let fills): self.onFills(fills)
+        case .remoteNodes(let region, let nodes): self.onRemoteNodes(nodes, of: region)
         case .readLog(let tag, let request): self.readLog(FeedQuestion(asker: node, tag: tag, request: request))
         case .logRead(let tag, let place, let names): self.onLogRead(tag, place, names)
         case .hello, .refused, .view, .ping, .pong, .merged, .copyRefused, .check, .askBacklog, .backlog,
@@ -193,8 +194,10 @@ extension Node {
             self.event(.linkChanged(LinkChange(kind: .linked, region: record.region)))
         }
         let options = self.options.regions
-        state.remotes = state.remoteRecords.map {
-            state[$0.name] ?? RemoteRegion($0, RegionNote(region: $0.name), options: options)
+        state.remotes = state.remoteRecords.map { record in
+            var note = RegionNote(region: record.name)
+            note.nodes = state.inheritedNodes.removeValue(forKey: record.name) ?? []
+            return state[record.name] ?? RemoteRegion(record, note, options: options)
         }
         for node in self.peers.reachable + self.remoteNodes where node != self.me { self.tellTable(to: node) }
     }
@@ -202,8 +205,11 @@ extension Node {
     mutating func tellTable(to node: NodeID) {
         let records = self.regions.table.records
         guard !records.isEmpty else { return }
-        // Send `FirstFills` first, or a member would treat a new link as already filled.
-        if self.regions.connection(to: node) == nil, !self.remoteNodes.contains(node) { self.tellFills(to: node) }
+        if self.regions.connection(to: node) == nil, !self.remoteNodes.contains(node) {
+            // These precede the table, or a member would treat a new link as already filled, and admit older disks.
+            self.tellFills(to: node)
+            self.tellRemoteNodes(to: node)
+        }
         self.tell(node, .table(region: self.regions.name, records))
     }
 

@@ -238,7 +238,7 @@ extension Node {
             guard let view = connection.view else { return }
             remote.incoming.note(backlog, of: hello.node, inView: view.hash, at: self.now.instant)
             self.continueFill(from: remote)
-        case .hello, .refused, .copyRefused, .check, .beat, .fills, .readLog, .logRead:
+        case .hello, .refused, .copyRefused, .check, .beat, .fills, .remoteNodes, .readLog, .logRead:
             self.counters.malformedMessages += 1
         }
     }
