@@ -63,16 +63,21 @@ extension TestCluster {
     }
 
     /// A node of the previous release publishes no setting.
-    @Test(arguments: [("1", false), (nil, false), ("majority", true), ("3", true)] as [(String?, Bool)])
-    func theWOfTheDeadNodeCounts(setting: String?, isAccepted: Bool) throws {
-        let cluster = try TestCluster(count: 4)
+    @Test(arguments: [("other", 1), ("writes", 2), ("writes-default", 2)])
+    func theWOfTheDeadNodeCounts(label: String, smallest: UInt64) throws {
+        let cluster = try TestCluster(count: 5, replicas: 4, writes: 3)
         cluster.cutOff([3])
         var record = try #require(cluster.nodes[0].node.membership.record(of: cluster.ids[3]) as MemberRecord?)
         record.labels.removeAll { $0.name == "writes" }
-        if let setting { record.labels.append(MemberLabel(name: "writes", value: setting)) }
+        record.labels.append(MemberLabel(name: label, value: "2"))
         record.recordVersion += 1
         cluster.deliver(0, .peer(cluster.ids[1], .membership(.state([record]))))
-        #expect((cluster.refusal(ofRemoving: 3) == nil) == isAccepted)
+        guard case .status(let report) = cluster.ask(0, .admin(.status)) else {
+            Issue.record("the node sent no status")
+            return
+        }
+        #expect(report.counter(StatusReport.smallestWrites) == smallest)
+        #expect((cluster.refusal(ofRemoving: 3) == nil) == (smallest > 1))
     }
 
     @Test func aNodeIsRemovedOnlyOnceItIsDeclaredDead() throws {

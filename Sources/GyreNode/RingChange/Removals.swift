@@ -6,23 +6,26 @@ import GyreRing
 /// A member publishes its `--writes`, so that the others know while it is down how many copies its writes may have.
 extension MemberRecord {
     private static let writesLabel = "writes"
-    private static let defaultWrites = "majority"
+    /// Used instead of `writesLabel` if the option was not given.
+    private static let defaultWritesLabel = "writes-default"
 
     /// Returns this record with the W of `settings`.
     func publishingWrites(of settings: Quorum) -> MemberRecord {
-        let value = settings.given.contains(.writes) ? "\(settings.writes)" : Self.defaultWrites
+        let name = settings.given.contains(.writes) ? Self.writesLabel : Self.defaultWritesLabel
         var record = self
-        record.labels.removeAll { $0.name == Self.writesLabel }
-        record.labels.append(MemberLabel(name: Self.writesLabel, value: value))
+        record.labels.removeAll { $0.name == Self.writesLabel || $0.name == Self.defaultWritesLabel }
+        record.labels.append(MemberLabel(name: name, value: "\(settings.writes)"))
         record.labels.sort()
         return record
     }
 
-    /// The member's default W in a ring with this N. It is 1 if the member has not published its setting.
-    fileprivate func writes(replicas: Int) -> Int {
-        let value = self.labels.first { $0.name == Self.writesLabel }?.value
-        let setting = value == Self.defaultWrites ? nil : max(1, value.flatMap { Int($0) } ?? 1)
-        return RingOptions.quorumSize(setting: setting, replicas: replicas)
+    /// The member's W with this N, or 1 if it has not published its setting. Once the ring specifies N, the default W
+    /// is a majority.
+    fileprivate func writes(replicas: Int, isSpecifiedByRing: Bool) -> Int {
+        let label = self.labels.first { $0.name == Self.writesLabel || $0.name == Self.defaultWritesLabel }
+        guard let label, let setting = Int(label.value), setting > 0 else { return 1 }
+        let isMajority = isSpecifiedByRing && label.name == Self.defaultWritesLabel
+        return RingOptions.quorumSize(setting: isMajority ? nil : setting, replicas: replicas)
     }
 }
 
@@ -36,7 +39,10 @@ extension Node {
     var smallestWrites: Int {
         let replicas = min(self.quorums.read.replicas, self.quorums.other.replicas)
         let members = self.membership.members.filter { $0.state != .removed }
-        return members.reduce(self.smallestLocalWrites) { min($0, $1.writes(replicas: replicas)) }
+        let isSpecified = self.ringChange.quorums != nil
+        return members.reduce(self.smallestLocalWrites) {
+            min($0, $1.writes(replicas: replicas, isSpecifiedByRing: isSpecified))
+        }
     }
 
     /// The smallest W of any bucket, for the writes that this node coordinates.
