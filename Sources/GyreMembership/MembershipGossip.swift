@@ -90,6 +90,7 @@ extension Membership {
         self.me.labels.removeAll { kept.contains($0.name) }
         self.me.labels.append(contentsOf: earlier.labels.filter { kept.contains($0.name) })
         self.me.labels.sort()
+        self.me.resumeTakeover(from: earlier)
         if earlier.recordVersion >= self.me.recordVersion {
             let isSame = earlier.describesTheSame(as: self.me)
             self.me.recordVersion = isSame ? earlier.recordVersion : Membership.raised(earlier.recordVersion)

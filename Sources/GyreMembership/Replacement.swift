@@ -11,6 +11,44 @@ extension MemberRecord {
     }
 }
 
+/// The state of a takeover: the replacement of a node that may still have its data, and so may return.
+///
+/// The raw values are sent and stored. Never change them.
+package enum TakeoverState: String, Hashable, Sendable {
+    /// The node began the takeover by itself, and has not completed it.
+    case automatic
+    /// An operator began the takeover, and the node has not completed it.
+    case requested
+    /// The node has given the position back.
+    case withdrawn
+}
+
+extension MemberRecord {
+    static let takeoverLabel = "takeover"
+
+    /// The state of the node's last takeover; nil if it has completed it, or has never begun one.
+    package var takeover: TakeoverState? {
+        self.labels.first { $0.name == MemberRecord.takeoverLabel }.flatMap { TakeoverState(rawValue: $0.value) }
+    }
+
+    /// Whether the node has the position of a node that it replaces, but may still give it back.
+    package var isTakingOver: Bool { self.state != .removed && self.takeover.map { $0 != .withdrawn } ?? false }
+
+    mutating func note(takeover: TakeoverState?) {
+        self.labels.removeAll { $0.name == MemberRecord.takeoverLabel }
+        guard let takeover else { return }
+        self.labels.append(MemberLabel(name: MemberRecord.takeoverLabel, value: takeover.rawValue))
+        self.labels.sort()
+    }
+
+    /// Restores the state of a takeover after a restart. The replaced ID is synced before the member record is stored,
+    /// so a difference between the two shows that a takeover has just begun or been withdrawn.
+    mutating func resumeTakeover(from stored: MemberRecord) {
+        let change: TakeoverState = self.replaces == nil ? .withdrawn : .automatic
+        self.note(takeover: self.replaces == stored.replaces ? stored.takeover : change)
+    }
+}
+
 /// Finds the members that own partitions, and the original node ID from which each one's ring position is computed.
 package enum RingPlaces {
     /// The longest chain of replacements that is followed.
@@ -47,11 +85,14 @@ package enum RingPlaces {
 }
 
 extension Membership {
-    /// Makes this node the replacement of the dead member `node`.
-    package mutating func takeOver(_ node: NodeID, into effects: inout [MembershipEffect]) {
-        self.me.labels.removeAll { $0.name == MemberRecord.placeLabel || $0.name == MemberRecord.holdLabel }
+    /// Makes this node the replacement of the dead member `node`. `retireReplaced` completes the takeover.
+    package mutating func takeOver(
+        _ node: NodeID, as state: TakeoverState = .requested, into effects: inout [MembershipEffect]
+    ) {
+        let outdated = [MemberRecord.placeLabel, MemberRecord.holdLabel, MemberRecord.replacesLabel]
+        self.me.labels.removeAll { outdated.contains($0.name) }
         self.me.labels.append(MemberLabel(name: MemberRecord.replacesLabel, value: node.description))
-        self.me.labels.sort()
+        self.me.note(takeover: state)
         self.raiseLocalRecord()
         self.finish(into: &effects)
     }
@@ -59,15 +100,19 @@ extension Membership {
     /// Cancels the replacement, because the replaced node has returned.
     package mutating func giveBackPlace(into effects: inout [MembershipEffect]) {
         self.me.labels.removeAll { $0.name == MemberRecord.replacesLabel }
+        self.me.note(takeover: .withdrawn)
         self.raiseLocalRecord()
         self.finish(into: &effects)
     }
 
-    /// Bans the node that this node has replaced, now or as soon as its record arrives. Its disk is lost, so it can
-    /// never return. Call this only after the other members know this node, or they would compute a ring with neither
-    /// node.
+    /// Bans the node that this node has replaced, now or as soon as its record arrives. Call this only after the other
+    /// members know this node, or they would compute a ring with neither node.
     package mutating func retireReplaced(at now: Instant, into effects: inout [MembershipEffect]) {
         self.retiresReplaced = true
+        if self.me.isTakingOver {
+            self.me.note(takeover: nil)
+            self.raiseLocalRecord()
+        }
         self.banReplaced(at: now, into: &effects)
         self.finish(into: &effects)
     }

@@ -1,4 +1,5 @@
 import GyreBase
+import NIOCore
 
 /// The progress of rebuilding a lost disk from the other owners.
 ///
@@ -12,7 +13,11 @@ struct Rebuild {
         let banned: [NodeID]
     }
 
-    var ground: Ground
+    /// The contents of the document that marks a store as rebuilt.
+    static var endDocument: ByteBuffer { ByteBuffer(integer: UInt8(1)) }
+
+    /// Nil if the rebuild must be planned again.
+    var ground: Ground?
     /// For each partition, the owners that it has yet to be compared with. A rebuilt partition has no entry.
     var waiting: [Int: [NodeID]] = [:]
     /// For each partition, the owners that it has been compared with.

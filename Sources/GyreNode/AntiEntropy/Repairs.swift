@@ -3,7 +3,6 @@ import GyreMerkle
 import GyreMessages
 import GyreRing
 import GyreStorage
-import NIOCore
 
 /// What `Repairs` needs from its node.
 protocol RepairHost: NodeContext, ~Copyable {
@@ -48,6 +47,8 @@ final class Repairs<Host: RepairHost & ~Copyable> {
     private var finishedParts: [(id: UInt64, counts: RepairCounts)] = []
     /// Whether this node replaces a lost disk, and does not have all its data yet.
     private(set) var mustRebuild: Bool
+    /// Whether the rebuild belongs to a takeover. No partition then counts as rebuilt before `endRebuild` is called.
+    private(set) var isProvisional = false
     /// The progress of the lost disk's rebuild; nil until the ring is known.
     private var rebuild: Rebuild?
 
@@ -58,7 +59,12 @@ final class Repairs<Host: RepairHost & ~Copyable> {
     /// Whether the local replica of a partition may still lack acknowledged writes.
     func isRebuilding(_ partition: Int) -> Bool {
         guard self.mustRebuild else { return false }
-        return self.rebuild.map { $0.waiting[partition] != nil } ?? true
+        return self.isProvisional || self.rebuild.map { $0.waiting[partition] != nil } ?? true
+    }
+
+    /// Whether the rebuild has compared every partition with all its owners, and has no exchange in flight.
+    var hasComparedAll: Bool {
+        self.rebuild.map { $0.ground != nil && $0.waiting.isEmpty } ?? false && self.counts(of: .rebuild) == nil
     }
 
     /// Whether the rebuild has compared a partition with any owner.
@@ -72,6 +78,7 @@ final class Repairs<Host: RepairHost & ~Copyable> {
 
     func checkInvariants() throws(InvariantViolation) {
         try require(self.mustRebuild || self.rebuild == nil, "a complete disk is being rebuilt")
+        try require(self.mustRebuild || !self.isProvisional, "a takeover has no rebuild")
         try require(self.runs.count <= RepairRun.runsMax, "too many repairs are remembered")
         try require(self.finishedParts.count <= RepairRun.runsMax, "too many finished repairs are remembered")
     }
@@ -84,10 +91,19 @@ final class Repairs<Host: RepairHost & ~Copyable> {
     /// Abandons plans. Their exchanges in flight run to their end.
     func abandonPlans(where matches: (ExchangePurpose) -> Bool) { self.plans.removeAll { matches($0.purpose) } }
 
-    func beginRebuild() { self.mustRebuild = true }
+    func beginTakeover() {
+        self.mustRebuild = true
+        self.isProvisional = true
+    }
+
+    /// Repeats all comparisons of the rebuild.
+    func compareAgain() {
+        self.rebuild = Rebuild(ground: nil, compared: self.rebuild?.compared.mapValues { _ in [] } ?? [:])
+    }
 
     func abandonRebuild() {
         self.mustRebuild = false
+        self.isProvisional = false
         self.rebuild = nil
         self.abandonPlans { $0 == .rebuild }
     }
@@ -444,7 +460,9 @@ final class Repairs<Host: RepairHost & ~Copyable> {
     /// Plans the rebuild once the ring is known, and again whenever the ring changes or a node is removed. A peer of
     /// the old plan may be gone permanently, after handing over its data or losing it.
     private func continueRebuild(_ host: inout Host) {
-        guard self.mustRebuild, host.ring.members.contains(where: { $0.node == host.me }) else { return }
+        guard self.mustRebuild, !host.ring.members.isEmpty else { return }
+        // If the old node was about to leave the ring, its successor has nothing to rebuild.
+        guard self.isProvisional || host.ring.members.contains(where: { $0.node == host.me }) else { return }
         let ground = Rebuild.Ground(ring: host.ring.hash, banned: host.removedNodes)
         guard self.rebuild?.ground != ground else { return }
         var rebuild = Rebuild(ground: ground, compared: self.rebuild?.compared ?? [:])
@@ -533,11 +551,18 @@ final class Repairs<Host: RepairHost & ~Copyable> {
     }
 
     private func endRebuildIfComplete(_ host: inout Host) {
-        guard let rebuild = self.rebuild, rebuild.waiting.isEmpty, self.mustRebuild else { return }
+        guard let rebuild = self.rebuild, rebuild.waiting.isEmpty, self.mustRebuild, !self.isProvisional else { return }
+        self.endRebuild(&host)
+    }
+
+    /// Ends the rebuild. A takeover must have stored its end first.
+    func endRebuild(_ host: inout Host) {
+        let isStored = self.isProvisional
         self.mustRebuild = false
+        self.isProvisional = false
         self.rebuild = nil
         host.retireReplaced()
-        host.store(ByteBuffer(integer: UInt8(1)), as: .refilled)
+        if !isStored { host.store(Rebuild.endDocument, as: .refilled) }
         host.event(.refilled)
     }
 }

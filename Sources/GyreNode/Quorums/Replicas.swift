@@ -13,9 +13,7 @@ extension Node {
         from node: NodeID, _ tag: UInt64, _ name: ObjectName, _ record: ByteBuffer, need: DiskNeed = .addition,
         role: RecordRole = .copy
     ) {
-        // Refuse ballots from a node that has been replaced, because its successor may have been rebuilt without them.
-        let isReplaced = self.ringChange.whoActs(for: node) != node && Siblings.hasBallots(record)
-        if isReplaced || role != .copy && self.clusterID == nil {
+        if role != .copy && self.clusterID == nil {
             if tag != 0 { self.send(node, .replicated(tag: tag, .overloaded)) }
             return
         }

@@ -148,7 +148,7 @@ struct RingChangeState {
     enum UnusableReplicas {
         /// See `RingProgress.lacksGainedPartitions`.
         case gained
-        /// See `RingProgress.mayBeLeftBehind`.
+        /// See `RingProgress.mayBeLeftBehind` and `Node.mayBeMistakenForOwner`.
         case all
     }
 
@@ -178,7 +178,8 @@ struct RingChangeState {
     /// N, R and W of the rings in force; nil while this node's own settings apply.
     var quorums: Quorums?
     var roster = RingRoster()
-    /// The replicas that this node must not serve because it has lost its disk during a ring change.
+    /// The replicas that this node must not serve, because it has lost its disk during a ring change or withdrawn a
+    /// takeover.
     var unusableReplicas: UnusableReplicas?
     var sync: RingSync?
     var syncNumber: UInt64 = 0
@@ -200,6 +201,9 @@ struct RingChangeState {
     var versions: [NodeID: UInt64] = [:]
     /// The state for replacing a dead node that has the same name as this node.
     var takeover = Takeover()
+    /// The progress of this node's takeover; nil if it has none.
+    var completion: TakeoverCompletion?
+    var storedTakeovers = StoredTakeovers()
     /// Whether the store of the cluster's only member has lost the ring.
     var isLost = false
     /// The peers that know of this node's removal, and when each first showed that on its current connection.

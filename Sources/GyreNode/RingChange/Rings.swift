@@ -78,7 +78,7 @@ extension Node {
     /// Whether this node serves reads in the ring that it uses. A lost disk's replacement may not.
     package var readsItsRing: Bool { !self.repairs.mustRebuild && self.ringChange.unusableReplicas != .all }
 
-    /// Whether the local replica of this token must not be used, because the disk was lost during this ring change.
+    /// Whether the local replica of this token must not be used. See `RingChangeState.unusableReplicas`.
     func isUnusableInChange(_ token: Token) -> Bool {
         let base = self.ringChange.baseRing
         switch self.ringChange.unusableReplicas {
@@ -116,8 +116,9 @@ extension Node {
         var reads = base
         var other = next
         let progress = self.ringChange.progress
+        let isUnusable = progress.mayBeLeftBehind(self.me) || self.mayBeMistakenForOwner(base)
         self.ringChange.unusableReplicas =
-            progress.mayBeLeftBehind(self.me) ? .all : progress.lacksGainedPartitions(self.me) ? .gained : nil
+            isUnusable ? .all : progress.lacksGainedPartitions(self.me) ? .gained : nil
         if let next, progress.readsNext(at: self.me) {
             reads = next
             other = base
@@ -206,6 +207,7 @@ extension Node {
     mutating func onRingWork(_ work: RingWork, _ outcome: StorageOutcome) {
         switch work {
         case .kept(let state, let isNews): self.onRingKept(state, isNews: isNews)
+        case .takeover(let work): self.onTakeoverWork(work)
         case .listForRemoval(let partition): self.onHandoverList(partition, outcome)
         case .remove(let partition, let objects): self.onHandoverRemoved(partition, objects, outcome)
         }
@@ -304,7 +306,7 @@ extension Node {
     mutating func make(_ move: RingMove) {
         var state = self.ringChange.staged
         state.apply(move, by: self.me)
-        guard state != self.ringChange.staged else { return }
+        guard state != self.ringChange.staged, !self.isTakeoverPending else { return }
         self.visit(move)
         self.keepRing(state)
     }
@@ -365,7 +367,8 @@ extension Node {
         self.ringChange.lookAt = self.now.instant.advanced(by: self.options.ringChange.lookInterval)
         let needsID = state.clusterID == nil && self.knowsAllOwners
         // A cluster that predates cluster IDs gets one through a change that keeps its owners.
-        guard state.next == nil, let wanted = self.wantedOwners ?? (needsID ? state.base : nil) else {
+        guard state.next == nil, let wanted = self.wantedOwners ?? (needsID ? state.base : nil), !self.isTakeoverPending
+        else {
             self.ringChange.pendingOwners = []
             return
         }

@@ -52,11 +52,11 @@ struct Takeover {
     }
 }
 
-/// Replacement of a dead node by an empty node, without a ring change (docs/internals/ring.md).
+/// Replacement of a dead node by an empty node, without a ring change (docs/internals/takeovers.md).
 ///
 /// The new node takes the ring position of the old one, as if only the store had been lost. It does so at an operator's
 /// request, or by itself if it has the same name and the old node has been dead for long enough. If the old node
-/// returns before the rebuild ends, it keeps its position.
+/// returns before the takeover is complete, it keeps its position.
 extension Node {
     /// The prefix of the status counter for the milliseconds that a member has been dead. The node ID follows the
     /// prefix.
@@ -65,29 +65,47 @@ extension Node {
     /// Takes the position of a dead node with this node's name, or gives it back if that node returns.
     mutating func continueTakeover() {
         guard self.ringChange.takeover.isDue(at: self.now.instant) else { return }
+        self.storeTakeovers()
         if let old = self.membership.me.replaces {
-            if self.repairs.mustRebuild, self.isReachable(old) { self.giveBackPlace(of: old) }
+            if self.repairs.isProvisional { return self.completeTakeover(of: old) }
+            // The old identity of a lost store runs only if this data directory is a copy.
+            if self.repairs.mustRebuild, self.isReachable(old) { self.giveBackPlace() }
             return
         }
         let old = self.deadNamesake
         let others = self.baseOwners.map(\.node).filter { $0 != old && self.isReachable($0) }
-        if self.ringChange.takeover.mustAsk(about: old, at: self.now.instant) {
-            for node in others {
-                self.send(node, .forward(tag: Takeover.tag, timeoutMilliseconds: 1_000, .admin(.status)))
-            }
-        }
+        if self.ringChange.takeover.mustAsk(about: old, at: self.now.instant) { self.askForStatus(others) }
         guard let old, let span = self.options.replaceAfter,
             self.membership.deadTime(of: old, at: self.now.instant) ?? .zero >= span
                 || self.ringChange.takeover.isDead(for: span, by: others, at: self.now.instant)
         else { return }
         // Do not replace a node that has the only copy of a partition, because the takeover would lose those keys.
         guard self.lastCopies(of: old) == nil else { return }
-        self.takeOver(old)
+        self.takeOver(old, as: .automatic)
+    }
+
+    /// Requests the status of those `nodes` that are reachable. `noteDead` receives the replies.
+    mutating func askForStatus(_ nodes: [NodeID]) {
+        for node in nodes where self.isReachable(node) {
+            self.send(node, .forward(tag: Takeover.tag, timeoutMilliseconds: 1_000, .admin(.status)))
+        }
+    }
+
+    /// Continues a takeover after a restart, or after the loss of the store with which it began.
+    private mutating func resumeTakeover() {
+        let me = self.membership.me
+        guard self.repairs.mustRebuild, !self.repairs.isProvisional, let old = me.replaces else { return }
+        if me.isTakingOver {
+            self.repairs.beginTakeover()
+        } else if let record = self.membership.record(of: old), record.isTakingOver, let state = record.takeover {
+            self.takeOver(old, as: state)
+        }
     }
 
     /// During a rebuild, continues what an operator had asked of this node's earlier identity. The first member that
     /// this node meets may have an outdated record of it.
     mutating func inheritRequests() {
+        self.resumeTakeover()
         // A node that takes over from another one has its own requests.
         guard self.repairs.mustRebuild, let old = self.membership.me.replaces,
             let record = self.membership.record(of: old), record.state != .removed,
@@ -99,12 +117,12 @@ extension Node {
     }
 
     /// Takes the position of the dead owner `old`, and begins to rebuild its data.
-    mutating func takeOver(_ old: NodeID) {
+    mutating func takeOver(_ old: NodeID, as state: TakeoverState = .requested) {
         // Persist the takeover before announcing it. Otherwise, after a restart, the node would answer for data that it
         // lacks.
         self.effects.append(.notePlace(of: old))
-        self.repairs.beginRebuild()
-        self.withMembership { membership, _, out in membership.takeOver(old, into: &out) }
+        self.repairs.beginTakeover()
+        self.withMembership { membership, _, out in membership.takeOver(old, as: state, into: &out) }
         self.announceLocalRecord()
     }
 
@@ -130,7 +148,7 @@ extension Node {
             && !self.ringChange.staged.participants.contains(self.me)
     }
 
-    private var reachesMostOwners: Bool {
+    var reachesMostOwners: Bool {
         let owners = self.baseOwners
         return RingOptions.allowsTakeover(reachable: owners.count { self.isReachable($0.node) }, of: owners.count)
     }
@@ -161,19 +179,25 @@ extension Node {
         return hasNamesake ? "waiting to replace the previous node with its name" : nil
     }
 
-    private mutating func giveBackPlace(of old: NodeID) {
+    /// Withdraws this node's takeover. It then hands over the writes that it has stored.
+    mutating func giveBackPlace() {
+        let wasRequested = self.membership.me.takeover == .requested
         self.effects.append(.notePlace(of: nil))
         self.repairs.abandonRebuild()
-        self.withMembership { membership, _, out in membership.giveBackPlace(into: &out) }
-        // The operator asked for a replacement, and not for an additional owner.
-        if self.nameOf(old) != self.membership.me.name {
-            self.withMembership { membership, _, out in membership.hold(into: &out) }
+        self.ringChange.completion = nil
+        self.withMembership { membership, _, out in
+            membership.giveBackPlace(into: &out)
+            // The operator asked for a replacement, and not for an additional owner.
+            if wasRequested { membership.hold(into: &out) }
         }
+        self.announceLocalRecord()
     }
 
-    /// Reads from another owner's status report how long it has considered the old node dead.
+    /// Reads from a member's status report what it knows about this node's takeover or about the dead node.
     mutating func noteDead(_ response: ClientResponse, from node: NodeID) {
-        guard case .status(let report) = response, let old = self.deadNamesake else { return }
+        guard case .status(let report) = response else { return }
+        self.noteConfirmation(in: report, from: node)
+        guard let old = self.deadNamesake else { return }
         let counter = report.counters.first { $0.name == Self.deadCounter + old.description }
         let span = counter.map { TimeSpan.milliseconds(Int64(clamping: min($0.value, 1 << 40))) }
         self.ringChange.takeover.note(span, from: node, at: self.now.instant)

@@ -93,7 +93,8 @@ extension Node {
 
     /// Whether a node that lost its disk is still rebuilding it. It may then lack records that this node needs.
     func isPeerRebuilding(_ node: NodeID) -> Bool {
-        guard let old = self.membership.record(of: node)?.replaces else { return false }
+        guard let new = self.membership.record(of: node), let old = new.replaces else { return false }
+        if new.isTakingOver { return true }
         if let record = self.membership.record(of: old) { return record.state != .removed }
         // A finished rebuild marks the old ID's member record as removed. If there is no such record, assume that the
         // rebuild continues while the ring has the old ID.

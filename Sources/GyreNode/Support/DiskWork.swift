@@ -148,6 +148,7 @@ enum AccessWork {
 enum RingWork {
     /// Storing the ring state. If `isNews` is true, the state is sent to all peers once it is stored.
     case kept(RingState, isNews: Bool)
+    case takeover(TakeoverWork)
     /// Listing a page of a partition that this node is removing. `remove` then removes its objects.
     case listForRemoval(partition: Int)
     case remove(partition: Int, [(name: ObjectName, digest: RecordDigest?)])

@@ -27,6 +27,8 @@ extension Node {
             // A removed node may not know of its removal yet. Gossip informs it, and its other messages are dropped.
             guard case .membership = message else { return }
         }
+        // The successor of a replaced node may have been rebuilt without what that node would now read or write.
+        if self.ringChange.whoActs(for: node) != node, !message.isAcceptedFromReplacedNode { return }
         switch message {
         case .replicate(let tag, let name, let record, let need, let role):
             self.onReplicate(from: node, tag, name, record, need: need, role: role)
@@ -85,6 +87,16 @@ extension Node {
 }
 
 extension PeerMessage {
+    /// Whether the message is handled although its sender has been replaced. Such a node counts toward no quorum, but
+    /// it may get its position back, and must then know the state of the cluster.
+    fileprivate var isAcceptedFromReplacedNode: Bool {
+        switch self {
+        case .membership, .clocks, .clockProbe, .repair, .buckets, .strictness, .access, .region, .ring: true
+        case .forward, .forwarded, .inspect, .inspected, .traced: true
+        default: false
+        }
+    }
+
     /// Whether the message is sent before the clock report, which must have arrived before a peer counts as reachable.
     fileprivate var precedesGreeting: Bool {
         switch self {

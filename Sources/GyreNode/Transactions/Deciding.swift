@@ -188,8 +188,9 @@ extension Node {
     }
 
     private mutating func forgetIfDone(_ part: Participation) {
+        // A holder that returned after the outcome was forgotten could abort a committed transaction.
         guard let parties = part.parties, part.outcome != nil, part.phase == .unlocked,
-            parties.holders.allSatisfy({ part.done.contains($0) || self.isGone($0) })
+            parties.holders.allSatisfy({ part.done.contains($0) || self.isGone($0) && !self.mayReturn($0) })
         else { return }
         for node in parties.all where node != self.me && self.isReachable(node) { self.tell(node, part.id, .forget) }
         self.forget(part)

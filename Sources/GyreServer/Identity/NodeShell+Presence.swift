@@ -60,7 +60,8 @@ extension NodeShell {
                 metadata: ["previous": "\(old)"])
         } else {
             self.log.warning(
-                "the node that \(self.name) was replacing is running again, so this node does not replace it")
+                "canceled the takeover: the node that \(self.name) was replacing is running again or has another successor"
+            )
         }
     }
 

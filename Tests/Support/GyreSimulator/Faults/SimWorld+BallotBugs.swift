@@ -17,6 +17,8 @@ struct BallotBugState {
     var nodesWithoutPromises: Set<Int> = []
     /// Maps each disguised exchange request, as its recipient sees it, to the node that really sent it.
     var disguisedExchanges: [Exchange: Int] = [:]
+    /// The faults and the injected bug of a `TakeoverTrial`.
+    var takeover: TakeoverFaults?
 }
 
 /// Injected bugs in the messages of strict keys. Those in disk requests are in `SimDisk+BallotBugs.swift`.
@@ -65,6 +67,10 @@ extension SimWorld {
     func receive(_ message: PeerMessage, from: Int, as sender: NodeID, at to: Int) throws(Violation) {
         var message = message
         var sender = sender
+        if let faults = self.ballotBugs.takeover {
+            guard let altered = try faults.alter(message, from: from, to: to, in: self) else { return }
+            message = altered
+        }
         switch (self.options.plantedBug, message) {
         case (.ballotOnArrival, .forward(let tag, let timeout, .write(.put(var put)))):
             guard let old = put.proposal, old.isPlainSet else { break }
