@@ -31,6 +31,8 @@ enum ControlField: UInt8 {
     case intent
     /// A time by which all fields of a hash have expired. It only schedules the removal of the hash.
     case fieldsEnd
+    /// The `Version.origins` of a value that builds on an earlier one.
+    case origin
 
     var name: StaticString {
         switch self {
@@ -47,6 +49,7 @@ enum ControlField: UInt8 {
         case .retired: "\0retired"
         case .intent: "\0intent"
         case .fieldsEnd: "\0fields"
+        case .origin: "\0origin"
         }
     }
 
@@ -63,6 +66,7 @@ enum ControlField: UInt8 {
         case UInt8(ascii: "i"): self = .intent
         case UInt8(ascii: "j"): self = .journal
         case UInt8(ascii: "l"): self = .lifetime
+        case UInt8(ascii: "o"): self = .origin
         case UInt8(ascii: "r"): self = name.count == 5 ? .read : .retired
         case UInt8(ascii: "s"): self = name.count == 4 ? .summed : .seen
         case UInt8(ascii: "t"): self = name.count == 5 ? .trim : .tally
@@ -95,6 +99,9 @@ extension VersionMetadata {
 
     /// Whether the metadata has control fields.
     var hasControls: Bool { self.summary.hasControls }
+
+    /// Whether the metadata has control fields that affect how the value is read or merged.
+    var hasControlsBesidesOrigin: Bool { self.hasControls && self.summary.controls != ControlField.origin.bit }
 
     /// Whether the control field is present.
     func has(_ field: ControlField) -> Bool { self.summary.controls & field.bit != 0 }
@@ -161,10 +168,10 @@ extension VersionMetadata {
         return metadata
     }
 
-    /// A copy with only the collection type and the control fields that `Heads` needs to merge siblings.
+    /// A copy with only the collection type and the control fields that `Heads` needs.
     var head: VersionMetadata {
         guard !self.isEmpty else { return self }
-        let controls = [ControlField.tally, .summed, .end, .lifetime, .seen, .retired].compactMap { field in
+        let controls = [ControlField.tally, .summed, .end, .lifetime, .seen, .retired, .origin].compactMap { field in
             self.control(field).map { (field, $0) }
         }
         return (Collection.Kind(self)?.metadata ?? .none).with(controls)

@@ -217,7 +217,8 @@ package struct Counter: Hashable, Sendable {
         let read = ((try? Siblings(encoded: record))?.versions ?? []).filter { seen.covers($0.dot) }
         let controls = [ControlField.addition, .end].compactMap { field in metadata.control(field).map { (field, $0) } }
         guard !controls.isEmpty || read.contains(where: { $0.isCounter }) else { return metadata }
-        return metadata.with(controls + [(.read, Counter(read, at: now).encoded)])
+        let origin = metadata.control(.origin).map { [(ControlField.origin, $0)] } ?? []
+        return metadata.with(controls + origin + [(.read, Counter(read, at: now).encoded)])
     }
 
     /// The versions that a put supersedes. An increment without a `read` control field is added to the coordinator's
@@ -373,7 +374,7 @@ package struct Counter: Hashable, Sendable {
 
 extension Version {
     /// Whether the version may carry a tally: it has control fields and is not a journal.
-    package var isCounter: Bool { self.metadata.hasControls && self.journal == nil }
+    package var isCounter: Bool { self.metadata.hasControlsBesidesOrigin && self.journal == nil }
     /// Whether the version's value is the sum of a counter, as opposed to a value that was put.
     package var isSum: Bool { self.metadata.has(.summed) }
     /// Whether the version is a delete marker.

@@ -176,9 +176,9 @@ extension VersionVector {
 
     /// Reads what `encode` wrote and leaves the rest of `buffer` unread.
     ///
-    /// Refuses every other form: unsorted or repeated nodes, a counter of zero, more than `actorsMax` entries.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
-        let count = try Self.readCount(from: &buffer)
+    /// Refuses every other form: unsorted or repeated nodes, a counter of zero, more than `countMax` entries.
+    package init(decoding buffer: inout ByteReader, countMax: Int = Self.actorsMax) throws(DecodeError) {
+        let count = try Self.readCount(from: &buffer, countMax: countMax)
         var entries: [Dot] = []
         entries.reserveCapacity(count)
         var previous: Dot?
@@ -192,11 +192,9 @@ extension VersionVector {
 
     /// Reads the number of entries, with which an encoded vector begins.
     @inline(__always)
-    static func readCount(from buffer: inout ByteReader) throws(DecodeError) -> Int {
+    static func readCount(from buffer: inout ByteReader, countMax: Int = Self.actorsMax) throws(DecodeError) -> Int {
         let count = try buffer.readVarint()
-        guard count <= UInt64(Self.actorsMax) else {
-            throw .tooMany(count: count, countMax: UInt64(Self.actorsMax))
-        }
+        guard count <= UInt64(countMax) else { throw .tooMany(count: count, countMax: UInt64(countMax)) }
         // A forged count must not reserve more memory than the remaining bytes could fill.
         guard Int(count) * Self.entryBytesMin <= buffer.readableBytes else { throw .truncated }
         return Int(count)

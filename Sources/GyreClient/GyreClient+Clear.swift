@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMembership
 import GyreMessages
 public import NIOCore
@@ -15,8 +16,8 @@ extension GyreClient {
     /// The delay before a failed page is retried at another node.
     private static let pause = Duration.milliseconds(100)
 
-    /// Deletes the keys that exist in `bucket` at the time of the call and begin with `prefix`. Keys that are written
-    /// during the operation remain.
+    /// Deletes the keys that exist in `bucket` at the time of the call and begin with `prefix`. Keys that are set
+    /// after the first deletion remain.
     ///
     /// The nodes perform the deletion, and it continues if one of them fails. If this method throws, only some of the
     /// keys may have been deleted. Call it again to delete the rest.
@@ -33,10 +34,7 @@ extension GyreClient {
         bucket: String, prefix: ByteBuffer = ByteBuffer(),
         progress: @escaping @Sendable (ClearProgress) -> Void = { _ in }
     ) async throws(GyreError) -> Int {
-        guard case .moment(let moment) = try await self.call(.admin(.moment(after: nil))) else {
-            throw Self.unexpectedResponse
-        }
-        var walk = ClearWalk(buckets: [ByteBuffer(string: bucket)], prefix: prefix, moment: moment)
+        var walk = ClearWalk(buckets: [ByteBuffer(string: bucket)], prefix: prefix, moment: try await self.cutoff())
         let clearTimeout = self.options.timeout * Self.timeoutFactor
         return try await withTaskGroup(of: (ClearRequest, Result<ClearedKeys, GyreError>).self) { group in
             var lastForward = ContinuousClock.now
@@ -51,12 +49,15 @@ extension GyreClient {
                 switch result {
                 case .success(let page):
                     lastForward = .now
-                    mayHaveDeleted = true
-                    walk.take(page, of: request)
+                    if !request.isSurvey { mayHaveDeleted = true }
+                    if let failure = walk.take(page, of: request) {
+                        group.cancelAll()
+                        return .failure(GyreError(failure))
+                    }
                     progress(ClearProgress(deleted: Int(clamping: walk.deleted), share: walk.share))
                 case .failure(let error):
                     // A page can fail after it has deleted some of its keys.
-                    if error.mayPass || error.code == .closed { mayHaveDeleted = true }
+                    if !request.isSurvey, error.mayPass || error.code == .closed { mayHaveDeleted = true }
                     guard error.mayPass, .now - lastForward < clearTimeout else {
                         group.cancelAll()
                         guard mayHaveDeleted else { return .failure(error) }
@@ -70,6 +71,16 @@ extension GyreClient {
                 }
             }
         }.get()
+    }
+
+    private func cutoff() async throws(GyreError) -> Moment {
+        guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
+        // Once a member has adopted the current format, all members understand the request for an exact cutoff.
+        let isExact = report.members.contains(where: \.record.hasAdoptedCurrent)
+        guard case .moment(let moment) = try await self.call(.admin(.moment(after: nil, isExact: isExact))) else {
+            throw Self.unexpectedResponse
+        }
+        return moment
     }
 
     private func clear(_ request: ClearRequest, timeout: Duration) async -> Result<ClearedKeys, GyreError> {

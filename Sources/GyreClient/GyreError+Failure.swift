@@ -27,6 +27,7 @@ extension GyreError {
             case .corrupt: .corrupt
             case .missingSegment: .missingSegment
             case .notAtomic: .notAtomic
+            case .absentNodes: .absentNodes
             case .exists: .exists
             case .lockBusy: .lockBusy
             case .lockTimeout: .lockTimeout
@@ -110,6 +111,11 @@ extension GyreError {
         .corrupt, "the key's record is corrupt or lost on its replicas",
         try: "check the cluster's status, which names the lost keys and the next step",
         command: "run 'gyre status', which names the lost keys and the next step")
+
+    private static let absentNodes = GyreError(
+        .unavailable, "\(Failure.absentNodes.explanation); nothing was changed",
+        try: "retry when the nodes are up and their hints are delivered",
+        command: "retry when 'gyre status' shows that the nodes are up and their hints are delivered")
 
     private static let lockTimeout = GyreError(
         .unavailable, "\(Failure.lockTimeout.explanation); nothing was changed",

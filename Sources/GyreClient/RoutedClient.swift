@@ -249,7 +249,7 @@ package final class RoutedClient {
             self.view.onStale?()
             self.retryOnce(operation, error)
         case .timeout where operation.isRead: self.retryOnce(operation, error)
-        case .unavailable, .diskFull, .clocksDisagree:
+        case .unavailable, .diskFull, .clocksDisagree, .absentNodes:
             // The request had no effect. Another node may succeed, because this one may be isolated or just restarted.
             operation.refusal = error
             guard self.hasHealthyLine(besides: operation.tried) else { return operation.fail(error) }

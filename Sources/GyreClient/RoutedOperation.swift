@@ -49,7 +49,8 @@ package final class RoutedOperation {
     private var isRepeatableChange: Bool {
         guard case .admin(let request) = self.request else { return false }
         switch request {
-        case .clear, .repair, .repairCancel, .access(.change), .access(.setMode): return true
+        case .clear(let page): return !page.isSurvey
+        case .repair, .repairCancel, .access(.change), .access(.setMode): return true
         case .ring(let request): return request != .report
         default: return false
         }

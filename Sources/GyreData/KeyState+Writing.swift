@@ -12,6 +12,7 @@ extension KeyState {
     var isChanged: Bool { if case .none = self.edit { false } else { true } }
     /// Whether the changes must be written. A new key that was deleted again needs no write.
     var needsWrite: Bool { self.isChanged && (self.exists || self.stored != nil || self.isTouched) }
+    private var buildsOnStored: Bool { self.stamp != nil && !self.isOverwritten && !self.isReplaced }
     var wasCollection: Bool { self.stored?.version.collectionKind != nil }
     var wasJournal: Bool { self.stored?.journal != nil || self.stored?.stringJournal != nil }
     var journal: CollectionJournal? { self.stored?.journal }
@@ -80,11 +81,14 @@ extension KeyState {
             put.metadata = Counter.adding(change)
             // Without a lock, add to the coordinator's stored counter instead of the one that was read.
             if self.lock == nil { put.seen = .overwrite }
-        case .value: put.metadata = self.metadata
+        case .value:
+            put.metadata = self.metadata
+            intent.set(.keepsOrigin, if: self.buildsOnStored)
         case .hyperLogLog where byRules:
             put.metadata = Counter.adding(0)
             intent.set(.hyperLogLog)
-        case .none, .sum, .hyperLogLog, .members: break
+        case .sum, .hyperLogLog: intent.set(.keepsOrigin, if: self.buildsOnStored)
+        case .none, .members: break
         }
         if let kind = self.kind {
             // Another region can replay only those journal entries that list removed increments (`HiddenNumbers`).
@@ -100,13 +104,21 @@ extension KeyState {
         } else if let pages = self.pages {
             try self.encode(pages, into: &put, mayAppend: mayAppend, wholeBytesMax)
         }
-        guard byRules else { return .put(put) }
+        guard byRules else { return .put(self.inheritingOrigins(put)) }
         intent.set(.replaces, if: self.isReplaced || self.stored == nil && self.kind != nil)
         intent.set(.adds, if: self.gainedAt > 0)
         intent.set(.setsLifetime, if: self.hasNewLifetime)
         if let replay = self.replay { Self.prepare(&put, &intent, for: replay, context: self.context) }
         if self.kind != nil || intent != Intent() { put.metadata = put.metadata.intending(intent) }
         return .put(put)
+    }
+
+    /// Adds the origins of the stored value to a put that builds on it. Under the merge rules, the node does that.
+    private func inheritingOrigins(_ put: PutRequest) -> PutRequest {
+        guard self.buildsOnStored, let siblings = self.stored?.siblings else { return put }
+        var put = put
+        put.metadata = put.metadata.inheritingOrigins(of: siblings, at: WallTime(milliseconds: self.now))
+        return put
     }
 
     /// Adapts a put that merges another region's writes. The put then also supersedes that region's version, and uses

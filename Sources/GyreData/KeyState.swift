@@ -25,11 +25,13 @@ package struct KeyState: Sendable {
     final class Stored: Sendable {
         /// The latest sibling, which is the value that a Redis database shows.
         let version: Version
+        let siblings: [Version]
         let journal: CollectionJournal?
         let stringJournal: StringJournal?
 
-        init(_ version: Version, _ journal: CachedJournal?) {
+        init(_ version: Version, of siblings: [Version], _ journal: CachedJournal?) {
             self.version = version
+            self.siblings = siblings
             self.journal = journal?.collection
             self.stringJournal = journal?.string
         }
@@ -85,6 +87,8 @@ package struct KeyState: Sendable {
     private(set) var edit = Edit.none
     /// Whether the value that was read has been replaced or deleted entirely.
     private(set) var isReplaced = false
+    /// Whether a command has stored a string that does not build on the value that was read.
+    private(set) var isOverwritten = false
     /// Whether a command has set or removed the TTL.
     private(set) var hasNewLifetime = false
     /// Whether the key is a segment of a long list.
@@ -133,7 +137,7 @@ package struct KeyState: Sendable {
             guard let siblings = try? Siblings(encoded: record), let latest = siblings.showingLatest().versions.first
             else { throw .corrupt }
             self.kind = latest.collectionKind
-            let stored = Stored(latest, isHead || latest.journal == nil ? nil : journal(latest))
+            let stored = Stored(latest, of: siblings.versions, isHead || latest.journal == nil ? nil : journal(latest))
             self.context = siblings.context
             self.stored = stored
             if let journal = stored.journal { self.members = journal.all }
@@ -247,8 +251,20 @@ package struct KeyState: Sendable {
         try self.store(value, expiry: self.keptExpiry)
     }
 
+    /// Stores a string that was computed from the current one, and keeps the TTL.
+    package mutating func update(to value: ByteBuffer) throws(KeyError) {
+        try self.assign(value, expiry: self.keptExpiry)
+    }
+
     /// Stores a string, which never expires if `expiry` is nil.
     mutating func store(_ value: ByteBuffer, expiry: UInt64?, metadata: VersionMetadata = .none) throws(KeyError) {
+        try self.assign(value, expiry: expiry, metadata: metadata)
+        self.isOverwritten = true
+    }
+
+    private mutating func assign(_ value: ByteBuffer, expiry: UInt64?, metadata: VersionMetadata = .none)
+        throws(KeyError)
+    {
         guard value.readableBytes <= Self.valueBytesMax else { throw .valueTooLarge(limit: Self.valueBytesMax) }
         self.metadata = metadata
         self.pages = nil
@@ -260,7 +276,7 @@ package struct KeyState: Sendable {
     /// Stores a HyperLogLog that includes all elements of the current one, and keeps the TTL.
     package mutating func extend(to all: HyperLogLog) throws(KeyError) {
         let followsSet = if case .value = self.edit { self.exists } else { false }
-        try self.putKeepingTTL(all.encoded)
+        try self.update(to: all.encoded)
         if !followsSet { self.edit = .hyperLogLog }
     }
 
@@ -278,7 +294,7 @@ package struct KeyState: Sendable {
         var value = self.value.take() ?? ByteBuffer()
         guard isLarge else {
             value.overwrite(with: bytes, at: range.lowerBound)
-            try self.store(value, expiry: self.expiry)
+            try self.assign(value, expiry: self.expiry)
             return value.readableBytes
         }
         if self.pages == nil { self.pages = PagedString(value) }

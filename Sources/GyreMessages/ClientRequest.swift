@@ -252,10 +252,9 @@ package enum AdminRequest: Hashable, Sendable {
     case bucketSet(BucketName, [BucketChange])
     /// Reports or changes the ring.
     case ring(RingRequest)
-    /// Returns a `Moment` that covers everything written in the cluster so far. Only nodes set `after`, when they ask
-    /// each other. The receiver then answers only for itself, and gives its future writes timestamps later than
-    /// `after`.
-    case moment(after: HybridTime?)
+    /// Returns a `Moment` that covers everything written in the cluster so far. A node answers another node only for
+    /// itself, and gives its future writes timestamps later than `after`. The previous release does not know `isExact`.
+    case moment(after: HybridTime?, isExact: Bool = false)
     /// Delete a page of the keys that a bucket had at a moment.
     case clear(ClearRequest)
     /// Views or changes users, permissions or the access mode.

@@ -34,6 +34,8 @@ package enum Failure: Error, Hashable, Sendable {
     case missingSegment
     /// A client's transaction cannot be committed atomically while a node is down. Nothing was changed.
     case notAtomic
+    /// A clear could miss acknowledged writes, because W nodes are down or have yet to receive hints.
+    case absentNodes
     /// The key has a value, and the put required that it has none.
     case exists
     /// Another request holds the key's lock, and this one does not wait. Nothing was changed.
@@ -90,6 +92,7 @@ extension Failure {
         case .corrupt: "the record is corrupt or lost on its replicas"
         case .missingSegment: "a segment of the list is missing"
         case .notAtomic: "the transaction cannot be atomic while a node is down"
+        case .absentNodes: "some writes cannot be found while too many nodes are down or waiting for hints"
         case .exists: "the key already exists"
         case .lockBusy: "the key is locked by another request"
         case .lockTimeout: "the key stayed locked by a slow script or transaction"

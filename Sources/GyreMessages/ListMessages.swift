@@ -1,4 +1,5 @@
 package import GyreBase
+package import GyreCausality
 package import NIOCore
 
 /// The position of a listing: the first group of tokens that it has not returned.
@@ -90,6 +91,9 @@ package enum ListScope: Hashable, Sendable {
     case living
     /// All objects in these groups of tokens, including deleted ones. The groups are in ascending order.
     case groups([ListPosition])
+    /// No objects, but only the authors of the live ones. The range may include partitions that the receiver does not
+    /// own, so it answers only if its ring has this hash.
+    case authors(ring: UInt64)
 }
 
 /// The coordinator's request to an owner for one page of the objects in a range of tokens.
@@ -124,6 +128,8 @@ package enum ListAnswer: Hashable, Sendable {
     /// The matching objects in storage order, with records that omit values and metadata. `next` is the first group of
     /// tokens that was not scanned, or nil at the end of the range.
     case page([NamedRecord], next: ListPosition?)
+    /// The answer for the scope `authors`: the union of the contexts of the matching live objects.
+    case authors(VersionVector, next: ListPosition?)
     /// The owner is overloaded, or its replica is incomplete.
     case refused
 }

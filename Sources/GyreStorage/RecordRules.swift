@@ -131,6 +131,7 @@ package enum RecordRules {
             } else {
                 if !byRules {
                     version = Counter.version(version, beside: siblings, covered: { seen.covers($0.dot) }, at: now)
+                        .keepingOrigins(of: version)
                 }
                 if mark != nil {
                     let whole = version.entry(after: .start)

@@ -8,7 +8,7 @@ import Testing
 extension TestCluster {
     /// What was written until now, as a node says; nil when it does not.
     func moment(via node: Int = 0) -> Moment? {
-        guard case .moment(let moment) = self.ask(node, .admin(.moment(after: nil))) else { return nil }
+        guard case .moment(let moment) = self.ask(node, .admin(.exactMoment)) else { return nil }
         return moment
     }
 

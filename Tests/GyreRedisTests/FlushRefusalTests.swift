@@ -26,7 +26,7 @@ struct FlushRefusalTests {
         // The second page is requested only after the first has ended.
         var pageCount = 0
         try cluster.wait(.seconds(10)) {
-            for case (_, .admin(.clear)) in cluster.takeRequests() { pageCount += 1 }
+            for case (_, .admin(.clear(let page))) in cluster.takeRequests() where !page.isSurvey { pageCount += 1 }
             return pageCount > 1
         }
         for node in [1, 2] { try cluster.kill(node) }

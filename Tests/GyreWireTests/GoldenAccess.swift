@@ -50,7 +50,7 @@ extension Golden {
         "bucket-unset": "admin carts", "request-list": "list carts", "request-list-buckets": "list *",
         "request-moment": "login", "clear": "write,list carts", "access-mode": "admin *",
         "access-set-mode": "admin *", "access-users": "admin *", "access-user": "be ada", "access-change": "admin *",
-        "login": "nothing",
+        "login": "nothing", "request-exact-moment": "login", "survey": "write,list carts",
     ]
     var missing = Set(needs.keys)
     for (name, frame) in try Golden.frames() {

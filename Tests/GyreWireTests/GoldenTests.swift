@@ -176,6 +176,24 @@ extension Golden {
             ),
             ("cleared", .response(tag: 1, .cleared(ClearedKeys(deleted: 300, next: position)))),
             ("cleared-all", .response(tag: 1, .cleared(ClearedKeys(deleted: 0, next: nil)))),
+        ] + Self.exactClears(question)
+    }
+
+    private static func exactClears(_ listing: ListQuestion) -> [(name: String, frame: Frame)] {
+        var moment = Moment(unissued: Self.context, date: HybridTime(rawValue: 3), isExact: true)
+        moment.absent = [Self.node]
+        var survey = ClearRequest(bucket: ByteBuffer(string: "carts"), prefix: listing.prefix, moment: moment)
+        survey.isSurvey = true
+        var question = listing
+        question.scope = .authors(ring: 7)
+        return [
+            ("request-exact-moment", .request(tag: 1, timeoutMilliseconds: 1_000, .admin(.exactMoment))),
+            ("exact-moment", .response(tag: 1, .moment(moment))),
+            ("survey", .request(tag: 1, timeoutMilliseconds: 1_000, .admin(.clear(survey)))),
+            ("surveyed", .response(tag: 1, .cleared(ClearedKeys(deleted: 0, next: nil, authors: Self.context)))),
+            ("list-authors", .peer(.list(tag: 1, question))),
+            ("listed-authors", .peer(.listed(tag: 1, .authors(Self.context, next: nil)))),
+            ("absent-nodes", .response(tag: 1, .failed(.absentNodes))),
         ]
     }
 

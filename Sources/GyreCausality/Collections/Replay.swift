@@ -60,6 +60,7 @@ package struct MergedHead: Sendable {
     package let expiry: UInt64?
     private let lifetime: Lifetime
     private let tally: Counter
+    private let origins: ByteBuffer
 
     /// Returns nil unless both versions are live at `now` and have the same type.
     package init?(_ local: Version, _ remote: Version, remoteContext: VersionVector, at now: WallTime) {
@@ -69,13 +70,14 @@ package struct MergedHead: Sendable {
         self.expiry = heads.end == .max ? nil : heads.end
         self.lifetime = lifetime
         self.tally = heads.counter
+        self.origins = heads.originField
     }
 
-    /// Adds the timestamps and the `Counter` state to the metadata of a put. `Heads.prepare` reads these fields.
+    /// Adds the timestamps, origins and `Counter` state to the metadata of a put. `Heads.prepare` reads these fields.
     package func added(to metadata: VersionMetadata) -> VersionMetadata {
-        var controls: [(ControlField, ByteBuffer)] = [(.lifetime, self.lifetime.encoded)]
+        var controls: [(ControlField, ByteBuffer)] = [(.lifetime, self.lifetime.encoded), (.origin, self.origins)]
         if !self.tally.isEmpty { controls.append((.tally, self.tally.encoded)) }
-        return metadata.replacing([.lifetime, .tally], by: controls)
+        return metadata.replacing([.lifetime, .origin, .tally], by: controls)
     }
 }
 

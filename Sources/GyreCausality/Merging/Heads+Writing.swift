@@ -69,12 +69,19 @@ extension Heads {
             controls.append((.summed, ByteBuffer()))
         }
         if !counter.isEmpty { controls.append((.tally, counter.encoded)) }
+        if let origin = self.originField(of: metadata, intent, continues) { controls.append((.origin, origin)) }
         if let addition { controls.append((.addition, addition)) }
         if let appends { controls.append((.appends, appends)) }
         if let trim { controls.append((.trim, trim)) }
         if let fieldsEnd = metadata.control(.fieldsEnd) { controls.append((.fieldsEnd, fieldsEnd)) }
         controls.append((.intent, intent.encoded))
         metadata = metadata.with(controls)
+    }
+
+    /// The origins that a put inherits, or nil if it creates its value.
+    private func originField(of put: VersionMetadata, _ intent: Intent, _ continues: Bool) -> ByteBuffer? {
+        if intent.has(.replays), let merged = put.control(.origin) { return merged }
+        return continues || intent.has(.keepsOrigin) && self.exists ? self.originField : nil
     }
 
     private var followsCollection: Bool {

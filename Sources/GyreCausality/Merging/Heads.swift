@@ -153,6 +153,7 @@ package struct Heads {
     /// Whether the key has existed since before `moment`.
     package func predates(_ moment: Moment) -> Bool {
         guard let lifetime = self.lifetime else { return false }
+        if moment.isExact { return moment.isAfter(anyOf: self.origins) }
         return self.all.contains { $0.isLive && moment.isAfter($0.version) }
             || self.counter.livingBase.map { moment.isAfter($0.dot, $0.time) } ?? (lifetime.born <= moment.date)
     }

@@ -29,6 +29,8 @@ package struct Intent: Equatable, Sendable {
         case replays = 1_024
         /// Each journal entry includes the `HiddenNumbers` of the members that it changes.
         case listsHidden = 2_048
+        /// The string was computed from the one that was read, as by `APPEND`. It merges like a `SET`.
+        case keepsOrigin = 4_096
     }
 
     private var flags: UInt16 = 0

@@ -84,7 +84,10 @@ extension Version {
             self.collectionKind == nil && Counter.number(self.value) == nil && !Lifetime(self).isHyperLogLog
         var field = ByteBuffer()
         field.writeMultipleIntegers(self.expiry?.milliseconds ?? 0, isStripped ? 1 : 0 as UInt8)
-        let metadata = (isStripped ? self.metadata.head : self.metadata).replacing([.retired], by: [(.retired, field)])
+        let metadata =
+            isStripped
+            ? self.metadata.head.replacing([.retired, .origin], by: [(.retired, field)])
+            : self.metadata.replacing([.retired], by: [(.retired, field)])
         return Version(
             dot: self.dot, time: self.time, expiry: .ended, metadata: metadata,
             value: isStripped ? ByteBuffer() : self.value)

@@ -21,10 +21,16 @@ extension Node {
         return self.dots.issue()
     }
 
-    /// Returns the cutoff for a clear: the first unissued dot of the current author ID and of each known earlier ID.
-    mutating func unissuedDots() -> VersionVector {
+    /// This node's part of the cutoff for a clear: the first unissued dot of the current author ID.
+    mutating func unissuedDot() -> Dot {
+        // A restored disk does not know the last dot of the ID that it has stored.
         if self.authors.isUndecided { self.decideAuthor(mayWait: false) }
-        var dots = [Dot(node: self.dots.author, counter: self.dots.unissued)]
+        return Dot(node: self.dots.author, counter: self.dots.unissued)
+    }
+
+    /// Like `unissuedDot`, but includes each known earlier ID, because the previous release makes no survey.
+    mutating func unissuedDots() -> VersionVector {
+        var dots = [self.unissuedDot()]
         guard 3 * self.membership.members.count <= VersionVector.actorsMax else { return VersionVector(dots) }
         // A restored disk does not know the last dot of an earlier ID. Once the new ID is synced, an earlier ID issues
         // no more dots, so the cutoff can cover all its counters. Only a suspended ID may continue.

@@ -69,6 +69,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
     // MARK: - Queries
 
     var hasHints: Bool { !self.targets.isEmpty }
+    var nodesWithHints: [NodeID] { self.targets.map(\.node) }
 
     /// Whether an owner lacks a write that a hint, a catch-up or a comparison has yet to deliver.
     var hasUndeliveredWrites: Bool {

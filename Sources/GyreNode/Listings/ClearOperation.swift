@@ -3,7 +3,7 @@ import GyreCausality
 import GyreMessages
 import NIOCore
 
-/// One request of a bucket clear. It either determines the clear's cutoff (`Moment`) or deletes a page of keys.
+/// One request of a bucket clear. It determines the clear's cutoff (`Moment`), or surveys or deletes a page of keys.
 struct ClearOperation {
     /// The maximum number of concurrent operations. Further ones are refused as overloaded.
     static let countMax = 64
@@ -14,8 +14,10 @@ struct ClearOperation {
 
     /// The operation's current phase.
     enum Phase {
-        /// Determines the cutoff in two rounds. The first finds the latest timestamp of all nodes, and the second
-        /// advances their clocks past it.
+        /// Determines an exact cutoff. If `page` is set, it needs only the absent nodes.
+        case collecting(Moment, asked: [NodeID], page: ClearRequest?)
+        /// Determines a cutoff of the previous release in two rounds. The first finds the latest timestamp of all
+        /// nodes, and the second advances their clocks past it.
         case fixing(Moment, isDateFixed: Bool)
         /// The owners list their objects up to the token `last`. They must answer before `ends`.
         case listing(ClearRequest, last: Token, ends: Instant)
@@ -35,6 +37,10 @@ struct ClearOperation {
     var waiting: [NodeID] = []
     /// The listings received so far.
     var pages: [(entries: [NamedRecord], next: ListPosition?)] = []
+    /// The authors that a survey has found so far.
+    var authors = VersionVector()
+    /// Whether the absent nodes of the request's cutoff have been replaced by the current ones.
+    var hasRecountedAbsent = false
     /// The partitions known to be empty, once key counts have been requested.
     var emptyPartitions: EmptyPartitions?
     /// The objects to delete. `sent` counts the deletes begun so far. None begins after `sendUntil`, so that the page
@@ -71,9 +77,8 @@ struct ClearVictim {
         case delete(VersionVector)
         /// An end mark that supersedes the listed versions.
         case endMark(after: Siblings)
-        /// Locks and rereads a strict key, counter or collection. Otherwise a concurrent update could preserve the old
-        /// content.
-        case locked(Moment)
+        /// Locks and rereads a key on which a concurrent update could build, and so preserve the old content.
+        case locked(Moment, listed: Siblings)
     }
 
     let name: ObjectName

@@ -5,80 +5,22 @@ import GyreRing
 import GyreStorage
 import NIOCore
 
-/// Clears a bucket. Everything written before a cutoff (`Moment`) is deleted, and keys that are set or created
-/// afterward are kept (docs/internals/repair.md#clearing-a-bucket).
+/// Clears a bucket. Every value that was created before a cutoff (`Moment`) is deleted, and later ones are kept
+/// (docs/internals/repair.md#clearing-a-bucket).
 ///
 /// Like a listing, a clear keeps no state between requests. The client obtains the cutoff and then requests one page at
-/// a time from any node. An owner of the page's first partition processes it as many concurrent ordinary deletes.
+/// a time from any node. An owner of the page's first partition deletes it with many concurrent ordinary deletes.
 extension Node {
-    // MARK: - The cutoff
-
-    /// Answers a request for a cutoff. A client receives a cutoff for the whole cluster. A peer receives the cutoff for
-    /// this node's writes, after the local clock has advanced past `date`.
-    mutating func tellMoment(after date: HybridTime?, _ target: ReplyTarget, timeout: TimeSpan) {
-        if let failure = self.refusalToClear { return self.answer(target, .failed(failure)) }
-        if case .peer = target {
-            if let date { self.clocks.cluster.observe(date, at: self.now) }
-            return self.answer(target, .moment(self.localMoment()))
-        }
-        let tag = self.clears.insert(
-            ClearOperation(
-                target: target, deadline: self.deadline(after: timeout),
-                phase: .fixing(self.localMoment(), isDateFixed: false)))
-        self.askForMoments(tag)
-    }
-
-    /// A cutoff that covers this node's writes so far. Its later writes have later timestamps.
-    private mutating func localMoment() -> Moment {
-        self.transactions.flushedAt = self.now.instant
-        return Moment(unissued: self.unissuedDots(), date: self.clocks.cluster.date(at: self.now))
-    }
-
-    /// Asks all reachable nodes for their cutoffs. The writes of an unreachable node are judged by their timestamps.
-    private mutating func askForMoments(_ tag: UInt64) {
-        guard let index = self.clears.index(of: tag), case .fixing(let moment, _) = self.clears[index].phase else {
-            return
-        }
-        let others = self.peers.reachable.filter { $0 != self.me }
-        self.clears[index].pending = others.count
-        let deadline = self.clears[index].deadline
-        for node in others {
-            self.handOver(
-                .admin(.moment(after: moment.date)), .clear(tag, place: 0), to: node, deadline: deadline)
-        }
-        if others.isEmpty { self.endClear(index, .moment(moment)) }
-    }
-
-    private mutating func onMoment(_ index: Int, _ response: ClientResponse) {
-        guard case .fixing(var moment, let isDateFixed) = self.clears[index].phase else { return }
-        self.clears[index].pending -= 1
-        switch response {
-        case .moment(let other):
-            moment.merge(other, isDateFixed: isDateFixed)
-            self.clears[index].phase = .fixing(moment, isDateFixed: isDateFixed)
-        // The node did not provide a cutoff, so it is treated as unreachable.
-        case .failed(.unavailable), .failed(.clocksDisagree): break
-        case .failed(let failure): return self.endClear(index, .failed(failure))
-        default: return self.endClear(index, .failed(.unavailable(needed: 1, got: 0)))
-        }
-        guard self.clears[index].pending == 0 else { return }
-        if isDateFixed { return self.endClear(index, .moment(moment)) }
-        // Every node, starting with this one, must advance its clock past the cutoff before any later write.
-        self.clocks.cluster.observe(moment.date, at: self.now)
-        self.clears[index].phase = .fixing(moment, isDateFixed: true)
-        self.askForMoments(self.clears.tag(index))
-    }
-
     // MARK: - A page
 
-    /// Deletes a page of keys, or forwards the request to an owner.
+    /// Surveys or deletes a page of keys, or forwards the request to an owner.
     mutating func startClear(_ request: ClearRequest, _ target: ReplyTarget, timeout: TimeSpan) {
         if let failure = self.refusalToClear ?? Self.refusal(of: request) ?? self.refusal(ofWritesTo: request.bucket) {
             return self.answer(target, .failed(failure))
         }
         let deadline = self.deadline(after: timeout)
         if case .peer = target {
-        } else if request.filter == nil {
+        } else if request.filter == nil, !request.isSurvey {
             // Prefer the partition's first owner. First owners are spread evenly, so all nodes share the work.
             let owners = self.ring.owners(of: self.ring.partition(of: request.from.first)).filter {
                 self.isReachable($0)
@@ -87,13 +29,13 @@ extension Node {
                 return self.handOver(.admin(.clear(request)), target, to: owner, deadline: deadline)
             }
         }
-        self.clientJobs.note(request, at: self.now.instant)
+        if !request.isSurvey { self.clientJobs.note(request, at: self.now.instant) }
         self.listToClear(
             request,
             ClearOperation(target: target, deadline: deadline, phase: .deleting(request, next: nil)))
     }
 
-    private var refusalToClear: Failure? {
+    var refusalToClear: Failure? {
         mutating get {
             if self.isNoMember { return .notMember }
             // A clear skips keys that appear expired. With a wrong clock, they would reappear once it is corrected.
@@ -117,19 +59,24 @@ extension Node {
         return nil
     }
 
-    private func deadline(after timeout: TimeSpan) -> Instant {
+    func deadline(after timeout: TimeSpan) -> Instant {
         self.now.instant.advanced(by: min(max(timeout, .milliseconds(1)), self.options.timeoutMost))
     }
 
-    /// Asks R owners to list their objects in the next range of the ring. This node is included if it is an owner.
-    private mutating func listToClear(_ request: ClearRequest, _ operation: ClearOperation) {
+    /// Asks the owners to list their objects in the next range of the ring.
+    mutating func listToClear(_ request: ClearRequest, _ operation: ClearOperation) {
         var operation = operation
-        let needed = self.neededToList(request.bucket)
-        let run = self.run(from: request.from, needed: needed, leftOut: operation.leftOut, keeping: self.me)
-        guard run.nodes.count >= needed else {
+        operation.waiting = []
+        let run: (nodes: [NodeID], last: Token)
+        do {
+            run = try self.run(toClear: request, leftOut: operation.leftOut)
+        } catch {
+            // The nodes that were absent at the cutoff may have returned and received their hints since.
+            if error == .absentNodes, !operation.hasRecountedAbsent {
+                return self.collectMoments(operation, for: request)
+            }
             self.counters.unavailable += 1
-            let failure = Failure.unavailable(needed: UInt8(needed), got: UInt8(clamping: run.nodes.count))
-            return self.answer(operation.target, .failed(failure))
+            return self.answer(operation.target, .failed(error))
         }
         var last = run.last
         if let end = request.end, end.first <= last { last = Token(rawValue: end.first.rawValue - 1) }
@@ -139,7 +86,9 @@ extension Node {
         operation.pages = []
         // Each round has a new tag, so that a late answer to an earlier round is ignored.
         let tag = self.clears.insert(operation)
-        let question = ListQuestion(from: request.from, last: last, bucket: request.bucket, prefix: request.prefix)
+        let question = ListQuestion(
+            from: request.from, last: last, bucket: request.bucket, prefix: request.prefix,
+            scope: request.isSurvey ? .authors(ring: self.ring.hash) : .held)
         for node in run.nodes where node != self.me { self.send(node, .list(tag: tag, question)) }
         if run.nodes.contains(self.me) { self.list(question, for: self.me, tag) }
     }
@@ -149,11 +98,28 @@ extension Node {
         guard case .listing(let request, let last, _) = self.clears[index].phase,
             self.clears[index].waiting.contains(node)
         else { return }
-        guard case .page(let entries, let next) = answer, self.isSound(entries, next, from: request.from, to: last)
-        else { return self.leaveOut([node], ofClear: index) }
+        switch answer {
+        case .page(let entries, let next)
+        where !request.isSurvey && self.isSound(entries, next, from: request.from, to: last):
+            self.clears[index].pages.append((entries, next))
+        case .authors(let authors, let next)
+        where request.isSurvey && self.isSound([], next, from: request.from, to: last):
+            self.clears[index].authors.merge(authors)
+            self.clears[index].pages.append(([], next))
+        case .page, .authors, .refused: return self.leaveOut([node], ofClear: index)
+        }
         self.clears[index].waiting.removeAll { $0 == node }
-        self.clears[index].pages.append((entries, next))
-        if self.clears[index].waiting.isEmpty { self.deleteListed(index, request, last: last) }
+        guard self.clears[index].waiting.isEmpty else { return }
+        // The page ends at the position that all listings have reached.
+        let bound = self.clears[index].pages.compactMap(\.next).min()
+        var next = bound
+        if next == nil, last.rawValue < .max { next = ListPosition(of: Token(rawValue: last.rawValue + 1)) }
+        if let end = request.end, let position = next, position >= end { next = nil }
+        guard request.isSurvey else { return self.deleteListed(index, request, before: bound, next: next) }
+        let authors = self.clears[index].authors
+        guard authors.entries.count <= Moment.authorsMax else { return self.endClear(index, .failed(.tooManyAuthors)) }
+        if !authors.isEmpty { self.clientJobs.note(request, at: self.now.instant) }
+        self.endClear(index, .cleared(ClearedKeys(deleted: 0, next: next, authors: authors)))
     }
 
     private mutating func leaveOut(_ nodes: [NodeID], ofClear index: Int) {
@@ -171,8 +137,10 @@ extension Node {
         // Key counts omit values that `lww` hides. A clear must delete them, or `conflicts=siblings` would show them.
         let mayHideValues = self.mergesByRules(in: request.bucket) && !BucketName.isRedisDatabase(request.bucket)
         let leftOut = self.clears[index].leftOut
+        let quorum = self.clearQuorum(for: request)
         guard let next, !mayHideValues,
-            let plan = self.planKeyCounts(of: request.bucket, in: next.first...last, keysWanted: 1, leftOut: leftOut)
+            let plan = self.planKeyCounts(
+                of: request.bucket, in: next.first...last, keysWanted: 1, leftOut: leftOut, quorum: quorum)
         else { return self.endClear(index, .cleared(ClearedKeys(deleted: 0, next: next))) }
         let roundTimeout = self.clears[index].deadline.since(self.now.instant) / ClearOperation.roundTimeoutDivisor
         self.clears[index].phase = .counting(request, next: next, ends: self.now.instant.advanced(by: roundTimeout))
@@ -200,15 +168,13 @@ extension Node {
 
     // MARK: - Deleting
 
-    /// Deletes the listed objects, up to the position that all listings have reached.
-    private mutating func deleteListed(_ index: Int, _ request: ClearRequest, last: Token) {
-        let bound = self.clears[index].pages.compactMap(\.next).min()
+    /// Deletes the listed objects before `bound`.
+    private mutating func deleteListed(
+        _ index: Int, _ request: ClearRequest, before bound: ListPosition?, next: ListPosition?
+    ) {
         var victims = self.victims(self.clears[index].pages, before: bound, request.moment)
         if let filter = request.filter { victims.removeAll { !filter.includes($0.name.key) } }
         self.clears[index].pages = []
-        var next = bound
-        if next == nil, last.rawValue < .max { next = ListPosition(of: Token(rawValue: last.rawValue + 1)) }
-        if let end = request.end, let position = next, position >= end { next = nil }
         self.clears[index].phase = .deleting(request, next: next)
         self.clears[index].victims = victims
         self.clears[index].number = self.now.wall.milliseconds
@@ -241,7 +207,8 @@ extension Node {
                 self.onRequest(
                     .put(delete.prepared(after: heads, readAt: self.now.wall, now: self.now.wall, birth: .zero)),
                     target, timeout: left)
-            case .locked(let moment): self.beginBackgroundLock(.clear(moment), id, victim.name, target, timeout: left)
+            case .locked(let moment, let listed):
+                self.beginBackgroundLock(.clear(moment, listed: listed), id, victim.name, target, timeout: left)
             }
         }
     }
@@ -275,14 +242,18 @@ extension Node {
             func goes(_ version: Version) -> Bool {
                 moment.isAfter(version) && context.covers(version.dot) && !version.isExpired(at: wall)
             }
-            if self.mergesByRules(in: first.name.bucket) {
+            // Commands such as `APPEND` build on a plain string, and the result merges like a new value.
+            let isRedisKey = moment.isExact && BucketName.isRedisDatabase(first.name.bucket)
+            let byRules = self.mergesByRules(in: first.name.bucket)
+            if byRules {
                 let heads = Heads(merged.versions, at: wall)
                 if heads.exists ? heads.predates(moment) : versions.contains(where: goes) {
                     let isPlain = heads.isPlain && !versions.contains(where: \.mayHaveNumbers)
-                    let needsLock = !isPlain || self.usesBallots(in: first.name.bucket)
+                    let needsLock = !isPlain || isRedisKey || self.usesBallots(in: first.name.bucket)
                     victims.append(
                         ClearVictim(
-                            name: first.name, way: needsLock ? .locked(moment) : .endMark(after: merged),
+                            name: first.name,
+                            way: needsLock ? .locked(moment, listed: merged) : .endMark(after: merged),
                             isLiving: heads.exists))
                     continue
                 }
@@ -292,7 +263,10 @@ extension Node {
             }
             guard versions.contains(where: goes) else { continue }
             let isLiving = merged.versions.contains(where: goes)
-            victims.append(ClearVictim(name: first.name, way: .delete(context), isLiving: isLiving))
+            let isBuiltOn = isRedisKey || merged.versions.contains { $0.isCounter || $0.collectionKind != nil }
+            let needsLock = moment.isExact && !byRules && isLiving && isBuiltOn
+            let way: ClearVictim.Way = needsLock ? .locked(moment, listed: merged) : .delete(context)
+            victims.append(ClearVictim(name: first.name, way: way, isLiving: isLiving))
         }
         return victims
     }
@@ -341,7 +315,8 @@ extension Node {
             for answer in answers {
                 guard let index = self.clears.index(of: answer.tag) else { continue }
                 switch self.clears[index].phase {
-                case .fixing: self.onMoment(index, answer.response)
+                case .collecting: self.onExactMoment(index, answer.place, answer.response)
+                case .fixing: self.onDatedMoment(index, answer.response)
                 case .deleting: self.onDeleted(index, answer.place, answer.response)
                 case .listing, .counting: break
                 }
@@ -349,7 +324,7 @@ extension Node {
         }
     }
 
-    private mutating func endClear(_ index: Int, _ response: ClientResponse) {
+    mutating func endClear(_ index: Int, _ response: ClientResponse) {
         let operation = self.clears.remove(index)
         if case .deleting(let request, _) = operation.phase, case .cleared(let page) = response {
             self.clientJobs.note(request, page, at: self.now.instant)
@@ -392,7 +367,7 @@ extension ClearOperation {
     fileprivate func isLate(at now: Instant) -> Bool {
         switch self.phase {
         case .listing(_, _, let ends), .counting(_, _, let ends): now >= ends || now >= self.deadline
-        case .fixing, .deleting: false
+        case .collecting, .fixing, .deleting: false
         }
     }
 }

@@ -4,31 +4,32 @@ import GyreMessages
 /// The partitions in which a bucket has no keys, according to the key counts of their owners.
 ///
 /// The counts are requested after the listing or clear has begun. Any R owners therefore include one that has counted
-/// each previously acknowledged write. A partition is empty only if R owners report so and no owner reports a key.
+/// each previously acknowledged write. A partition is empty only if R owners report so and no owner reports a key. A
+/// clear also needs its `ClearQuorum`.
 struct EmptyPartitions {
     /// The partitions that remain to be listed.
     private let partitions: ClosedRange<Int>
     private let partitionCount: Int
     private let ringHash: UInt64
-    /// The bucket's read quorum, R: the number of owners that must report a partition as empty.
-    private let needed: Int
+    /// The nodes whose report of an empty partition proves nothing.
+    private let absent: [NodeID]
     /// The nodes that were asked and have not answered.
     private var waiting: [NodeID]
-    /// For each partition, the number of owners that have reported it empty.
-    private var emptyReports: [UInt8]
+    /// For each partition, the number of further owners that must report it empty.
+    private var missingReports: [Int]
     /// For each partition, whether it must be listed regardless of further reports.
     private var isOccupied: [Bool]
 
-    /// Starts with the local counts, `own`, which also determine the ring and R.
-    init(partitions: ClosedRange<Int>, own: KeyCounts, asked: [NodeID]) {
+    /// Starts with the local counts, `own`, which also determine the ring. `needed` has a number for each partition.
+    init(partitions: ClosedRange<Int>, own: KeyCounts, me: NodeID, asked: [NodeID], needed: [Int], absent: [NodeID]) {
         self.partitions = partitions
         self.partitionCount = own.counts.count
         self.ringHash = own.ring
-        self.needed = own.needed
+        self.absent = absent
         self.waiting = asked
-        self.emptyReports = Array(repeating: 0, count: own.counts.count)
+        self.missingReports = needed
         self.isOccupied = Array(repeating: false, count: own.counts.count)
-        self.add(own)
+        self.add(own, from: me)
     }
 
     /// Whether no outstanding answer can allow another partition to be skipped.
@@ -40,7 +41,7 @@ struct EmptyPartitions {
     mutating func take(_ counts: KeyCounts?, from node: NodeID) {
         guard let index = self.waiting.firstIndex(of: node) else { return }
         self.waiting.remove(at: index)
-        if let counts { self.add(counts) }
+        if let counts { self.add(counts, from: node) }
     }
 
     /// Prevents the partition of `token` from being skipped.
@@ -58,18 +59,19 @@ struct EmptyPartitions {
     private func partition(of token: Token) -> Int { Int(token.rawValue >> self.shift) }
 
     private func isEmpty(_ partition: Int) -> Bool {
-        !self.isOccupied[partition] && Int(self.emptyReports[partition]) >= self.needed
+        !self.isOccupied[partition] && self.missingReports[partition] <= 0
     }
 
-    private mutating func add(_ counts: KeyCounts) {
+    private mutating func add(_ counts: KeyCounts, from node: NodeID) {
         // Ignore counts from a node with a different ring, because owners from different rings do not form a quorum.
         guard counts.ring == self.ringHash, counts.counts.count == self.partitionCount else { return }
+        let isAbsent = self.absent.contains(node)
         for partition in self.partitions {
             guard let count = counts.counts[partition] else { continue }
             if count.keys > 0 {
                 self.isOccupied[partition] = true
-            } else if Int(self.emptyReports[partition]) < self.needed {
-                self.emptyReports[partition] += 1
+            } else if !isAbsent {
+                self.missingReports[partition] -= 1
             }
         }
     }

@@ -112,11 +112,14 @@ extension Node {
         }
         // Prefer this node, because reading the local disk needs no message.
         if let place = nodes.firstIndex(of: self.me) { nodes.swapAt(0, place) }
+        let current = nodes.firstIndex { !self.isCatchingUp($0) } ?? nodes.count
+        return (Array(nodes.prefix(max(needed, current + 1))), self.lastToken(of: partition))
+    }
+
+    func lastToken(of partition: Int) -> Token {
         let shift = UInt64(64 - self.options.partitionCount.trailingZeroBitCount)
         let end = UInt64(partition + 1)
-        let last = end == UInt64(self.options.partitionCount) ? UInt64.max : (end << shift) - 1
-        let current = nodes.firstIndex { !self.isCatchingUp($0) } ?? nodes.count
-        return (Array(nodes.prefix(max(needed, current + 1))), Token(rawValue: last))
+        return Token(rawValue: end == UInt64(self.options.partitionCount) ? UInt64.max : (end << shift) - 1)
     }
 
     private func includesCurrentOwner(_ nodes: [NodeID]) -> Bool { nodes.contains { !self.isCatchingUp($0) } }
@@ -132,7 +135,7 @@ extension Node {
     }
 
     /// The owners that may be asked to list a partition. Slow owners are included only if the others are too few.
-    private func ownersToList(_ partition: Int, needed: Int, leftOut: [NodeID]) -> [NodeID] {
+    func ownersToList(_ partition: Int, needed: Int, leftOut: [NodeID]) -> [NodeID] {
         let replicas = ReplicaSet(owners: self.ring.owners(of: PartitionID(index: partition)))
         let usable = replicas.reachablePlaces { node in
             self.isReachable(node) && !leftOut.contains(node) && !(node == self.me && self.repairs.mustRebuild)

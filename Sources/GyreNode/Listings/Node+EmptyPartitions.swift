@@ -12,7 +12,8 @@ extension Node {
     ///
     /// The caller needs about `keysWanted` more keys. It must pass the returned `peers` to `requestKeyCounts`.
     mutating func planKeyCounts(
-        of bucket: ByteBuffer, in tokens: ClosedRange<Token>, keysWanted: Int, leftOut: [NodeID]
+        of bucket: ByteBuffer, in tokens: ClosedRange<Token>, keysWanted: Int, leftOut: [NodeID],
+        quorum: ClearQuorum? = nil
     ) -> (empty: EmptyPartitions, peers: [NodeID])? {
         let own = self.keyCounts(of: bucket)
         let peers = own.owners.filter {
@@ -23,7 +24,11 @@ extension Node {
         // Listing an empty partition costs up to R requests, and collecting the key counts costs one per peer.
         let saved = own.emptyPartitionsExpected(among: partitions.count, beforeKeys: keysWanted) * own.needed
         guard !peers.isEmpty, saved > peers.count else { return nil }
-        var empty = EmptyPartitions(partitions: partitions, own: own, asked: peers)
+        let needed = own.counts.indices.map { partition in
+            max(own.needed, quorum?.needed(of: self.ring.owners(of: PartitionID(index: partition))) ?? 0)
+        }
+        var empty = EmptyPartitions(
+            partitions: partitions, own: own, me: self.me, asked: peers, needed: needed, absent: quorum?.absent ?? [])
         // Unlike the peers' counts, the local counts omit prepared transactions, so list the partitions of their keys.
         for part in self.transactions.parts.values {
             for record in part.records where record.name.bucket == bucket { empty.markOccupied(record.name.token) }

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMessages
 import GyreRing
 import GyreStorage
@@ -15,7 +16,9 @@ extension Node {
     /// Lists local objects for the coordinator `node`, which may be this node.
     mutating func list(_ question: ListQuestion, for node: NodeID, _ tag: UInt64) {
         let isSane = question.last >= question.from.first
-        if isSane, node != self.me, self.isForeign(question) {
+        if case .authors(let ring) = question.scope {
+            guard ring == self.ring.hash else { return self.tell(node, tag, .refused) }
+        } else if isSane, node != self.me, self.isForeign(question) {
             // The sender has an older ring, in which this node owned partitions that it has since handed over.
             self.tellRing(to: node, wantsRest: true)
             return self.tell(node, tag, .refused)
@@ -37,7 +40,7 @@ extension Node {
     /// Returns the token ranges to read, and the token at which the listing continues after them.
     private func runs(for question: ListQuestion) -> (runs: [ClosedRange<Token>], next: Token?) {
         switch question.scope {
-        case .living:
+        case .living, .authors:
             guard let bucket = question.bucket, self.options.trees.isOn else { break }
             return self.trees.buckets.runs(
                 of: bucket, from: question.from.first, through: question.last, leavesMax: Self.pageMax)
@@ -61,7 +64,7 @@ extension Node {
             next = min(next ?? gap, gap)
         }
         let rest = next.map { ListPosition(of: $0) }
-        guard !runs.isEmpty else { return self.tell(node, tag, .page([], next: rest)) }
+        guard !runs.isEmpty else { return self.tell(node, tag, question.answer([], next: rest)) }
         var range = ObjectRange(runs)
         range.countMax = countMax
         range.bytesMax = bytesMax
@@ -101,9 +104,10 @@ extension Node {
                 return self.tell(node, tag, .refused)
             }
             guard question.matches(entry.name) else { continue }
+            if case .authors = question.scope, !entry.isLive { continue }
             entries.append(NamedRecord(name: entry.name, record: entry.record))
         }
-        self.tell(node, tag, .page(entries, next: next))
+        self.tell(node, tag, question.answer(entries, next: next))
     }
 
     private mutating func tell(_ node: NodeID, _ tag: UInt64, _ answer: ListAnswer) {
@@ -113,6 +117,17 @@ extension Node {
 }
 
 extension ListQuestion {
+    /// The answer of an owner that has found `entries`.
+    fileprivate func answer(_ entries: [NamedRecord], next: ListPosition?) -> ListAnswer {
+        guard case .authors = self.scope else { return .page(entries, next: next) }
+        var authors = VersionVector()
+        for entry in entries {
+            guard let context = try? Siblings.context(of: entry.record) else { return .refused }
+            authors.merge(context)
+        }
+        return authors.entries.count <= Moment.authorsMax ? .authors(authors, next: next) : .refused
+    }
+
     /// Whether `name` has the requested bucket and prefix.
     func matches(_ name: ObjectName) -> Bool {
         if let bucket = self.bucket, bucket != name.bucket { return false }

@@ -21,8 +21,8 @@ enum LockPurpose {
     /// A read under the locks of a transaction. With `defersValidation`, only one of the locking owners is read, and
     /// the others compare their records at the commit.
     case transactionRead(Coordination, defersValidation: Bool, expectsWrite: Bool)
-    /// Deletes a key for a flush, if the key predates the flush's cutoff.
-    case clear(Moment)
+    /// Deletes a key for a flush, if the key predates the flush's cutoff. `listed` is what all owners have listed.
+    case clear(Moment, listed: Siblings)
     /// Joins the siblings of a record that all owners agreed on in a tombstone round, if it is unchanged.
     case mergeSiblings(RecordDigest)
     /// Reads a strict key to find a record that a majority has accepted, with at least the given record's ballot (see
@@ -79,7 +79,7 @@ extension Node {
         case .transactionRead(let transaction, _, _):
             let isValid = self.noteRead(index, in: transaction)
             self.endLock(index, isValid ? response : .failed(.conflict))
-        case .clear(let moment): self.clearLockedKey(index, before: moment)
+        case .clear(let moment, let listed): self.clearLockedKey(index, listed, before: moment)
         case .mergeSiblings(let digest): self.mergeLockedSiblings(index, expecting: digest)
         case .closePromises: self.endLock(index, nil)
         case .verify: preconditionFailure("a verification ends with its read")
@@ -110,9 +110,14 @@ extension Node {
         self.writeLocked(index, .put(put), target)
     }
 
-    private mutating func clearLockedKey(_ index: Int, before moment: Moment) {
+    private mutating func clearLockedKey(_ index: Int, _ listed: Siblings, before moment: Moment) {
         let read = self.locks[index].read
-        let siblings = (try? Siblings(encoded: read.record)) ?? Siblings()
+        var siblings = (try? Siblings(encoded: read.record)) ?? Siblings()
+        // If a fallback node counted toward a write, the owners that were read may all have missed it.
+        if self.locks[index].strict == nil { siblings.merge(listed) }
+        guard self.mergesByRules(in: self.locks[index].name.bucket) else {
+            return self.clearLockedSiblings(index, siblings, before: moment)
+        }
         let heads = Heads(siblings.versions, at: read.at)
         // A missing key gets a delete marker too, because its delete may have missed its quorum.
         guard !heads.exists || heads.predates(moment) else {
@@ -122,6 +127,27 @@ extension Node {
         let delete = DeleteRequest(
             id: self.locks[index].id, name: self.locks[index].name, seen: .given(siblings.context))
         self.writeLocked(index, .delete(delete), self.locks[index].target)
+    }
+
+    /// Deletes the siblings that predate `moment`, in a bucket with `conflicts=siblings`.
+    private mutating func clearLockedSiblings(_ index: Int, _ siblings: Siblings, before moment: Moment) {
+        let context = moment.context(of: siblings)
+        let delete = WriteRequest.delete(
+            DeleteRequest(id: self.locks[index].id, name: self.locks[index].name, seen: .given(context)))
+        // Only a marker keeps a concurrent change that took no lock from bringing the old contents back.
+        guard context == siblings.context, let found = siblings.showingLatest().versions.first,
+            found.collectionKind != nil || found.isCounter
+        else { return self.writeLocked(index, delete, self.locks[index].target) }
+        var marker = delete.asPut
+        // The marker expires at its timestamp, which must not follow that of a value from a clock that was ahead.
+        marker.time = HybridTime(afterReading: nil, at: self.now.wall)
+        if let kind = found.collectionKind {
+            var members = Collection(kind)
+            members.see(context)
+            marker.value = members.encoded
+            marker.metadata = Counter.ending(kind)
+        }
+        self.writeLocked(index, .put(marker), self.locks[index].target)
     }
 
     private mutating func mergeLockedSiblings(_ index: Int, expecting digest: RecordDigest) {

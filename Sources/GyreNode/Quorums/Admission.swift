@@ -42,7 +42,7 @@ extension Node {
         case .bucketSet(let name, let changes): self.changeBucket(name, changes, target)
         case .ring(let request): self.onRingRequest(request, target, timeout: timeout)
         case .cut(let request): self.cuts.onRequest(request, target, &self)
-        case .moment(let date): self.tellMoment(after: date, target, timeout: timeout)
+        case .moment(let date, let isExact): self.tellMoment(after: date, isExact: isExact, target, timeout: timeout)
         case .clear(let clear): self.startClear(clear, target, timeout: timeout)
         case .access(let request): self.onAccess(request, target)
         case .transact: self.answer(target, .failed(.badRequest("a transaction cannot be forwarded to another node")))

@@ -37,7 +37,7 @@ extension Node {
             switch operation.phase {
             case .listing(let request, _, _), .counting(let request, _, _), .deleting(let request, _):
                 if clear.has(request) { isFound = true }
-            case .fixing: break
+            case .collecting, .fixing: break
             }
         }
         return isFound

@@ -49,7 +49,7 @@ final class Flush {
 
     /// Obtains the cutoff of the flush. Everything written before it is deleted.
     private func fixMoment() {
-        self.ask(.moment(after: nil)) { response in
+        self.ask(.exactMoment) { response in
             switch response {
             case .moment(let moment):
                 // A flush that cannot finish does not begin, so that its error can say that nothing was deleted.
@@ -72,7 +72,7 @@ final class Flush {
                 switch response {
                 case .cleared(let page):
                     self.lastForward = self.service.host.instant
-                    self.walk?.take(page, of: request)
+                    if let failure = self.walk?.take(page, of: request) { return self.fail(failure) }
                     self.goOn()
                 case .failed(let failure):
                     self.pause(after: failure) {
@@ -105,8 +105,10 @@ final class Flush {
         self.service.host.schedule(after: Self.pause, then)
     }
 
+    private var mayHaveDeleted: Bool { self.walk?.isSurveying == false }
+
     private func fail(_ failure: Failure) {
-        guard let deleted = self.walk?.deleted else { return self.end(Reply(failure)) }
+        guard self.mayHaveDeleted, let deleted = self.walk?.deleted else { return self.end(Reply(failure)) }
         let reply = Reply(ExecutionError.partial(.failed(failure)))
         guard deleted > 0, case .error(let text) = reply else { return self.end(reply) }
         self.end(.error("\(text); at least \(deleted) \(deleted == 1 ? "key was" : "keys were") deleted"))
@@ -118,7 +120,7 @@ final class Flush {
         self.service.flushes -= 1
         // Clear the script caches again, because nodes may have read a script during the flush.
         if self.buckets.contains(ScriptStore.bucket) { self.service.scripts.forgetEverywhere() }
-        if case .error(let reason) = reply, self.walk != nil {
+        if case .error(let reason) = reply, self.mayHaveDeleted {
             self.service.host.warn("FLUSHDB or FLUSHALL did not finish; run the command again", reason: reason)
         }
         self.service.blocked.onFlush(of: self.buckets)

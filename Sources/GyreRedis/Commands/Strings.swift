@@ -89,7 +89,7 @@ enum Strings {
                 throw try arguments.double(2).isFinite ? ReplyError.notFloat : Fraction.notFinite
             }
             let sum = try number.text(adding: change)
-            try transaction.key.putKeepingTTL(sum)
+            try transaction.key.update(to: sum)
             transaction.notify(.string, "incrbyfloat")
             return .bulk(sum)
         },

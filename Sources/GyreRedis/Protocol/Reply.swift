@@ -269,6 +269,7 @@ extension Reply {
             "ERR a segment of this list is missing; run 'gyre repair', restore a backup, "
                 + "or remove the missing elements with LTRIM"
         case .notAtomic: "UNAVAILABLE \(failure.explanation); nothing was changed"
+        case .absentNodes: "UNAVAILABLE \(failure.explanation); see 'gyre status'"
         case .unexpectedResponse: "ERR the node sent an unexpected response"
         case .badRequest(let reason): "ERR \(reason)"
         case .notMember: "NOTMEMBER this node is not an active member of the cluster; try another node"

@@ -40,7 +40,7 @@ enum OutcomeLabel: Int, CaseIterable {
         case .notFound: .notFound
         case .failed(let failure):
             switch failure {
-            case .unavailable, .clocksDisagree, .lockTimeout: .unavailable
+            case .unavailable, .clocksDisagree, .lockTimeout, .absentNodes: .unavailable
             case .unknown: .unknown
             case .overloaded: .overloaded
             case .timeout: .timeout

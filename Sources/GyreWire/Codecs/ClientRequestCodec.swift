@@ -33,12 +33,15 @@ import NIOCore
 /// - 0x26 put with `ifUnchanged`: as 1
 /// - 0x27 delegable put: as 1
 /// - 0x28 delegable delete: as 3
+/// - 0x30 exact moment
+/// - 0x31 clear with an exact moment: as 12, then the flag `isSurvey`
 ///
 /// Several requests share these fields:
 ///
 /// - id: u64 client, u64 sequence
 /// - seen: type 1 (given) followed by a context, type 2 (overwrite) or type 3 (blind)
-/// - moment: context of the first dots that have not been issued, u64 hybrid time
+/// - moment: context of the first dots that have not been issued, u64 hybrid time, and if it is exact a list (≤ 256) of
+///   absent nodes
 extension ClientRequest {
     private enum Kind {
         // On the wire; never renumber.
@@ -66,6 +69,8 @@ extension ClientRequest {
         static let relay: UInt8 = 0x23
         static let operate: UInt8 = 0x24
         static let cut: UInt8 = 0x25
+        static let exactMoment: UInt8 = 0x30
+        static let exactClear: UInt8 = 0x31
         // These have the layout of `put` or `delete`. They are separate kinds
         // because no flag bit is free.
         static let putIfUnchanged: UInt8 = 0x26
@@ -122,12 +127,13 @@ extension ClientRequest {
         case .ring(let request):
             buffer.writeInteger(Kind.ring)
             request.encode(into: &buffer)
-        case .moment(let date):
+        case .moment(_, isExact: true): buffer.writeInteger(Kind.exactMoment)
+        case .moment(let date, isExact: false):
             buffer.writeInteger(Kind.moment)
             buffer.writeFlag(date != nil)
             if let date { buffer.writeInteger(date.rawValue) }
         case .clear(let request):
-            buffer.writeInteger(Kind.clear)
+            buffer.writeInteger(request.moment.isExact ? Kind.exactClear : Kind.clear)
             request.encode(into: &buffer)
         case .access(let request):
             buffer.writeInteger(Kind.access)
@@ -191,7 +197,9 @@ extension ClientRequest {
         case Kind.moment:
             let date = try buffer.readFlag() ? HybridTime(rawValue: try buffer.readFixed()) : nil
             self = .admin(.moment(after: date))
-        case Kind.clear: self = .admin(.clear(try ClearRequest(decoding: &buffer)))
+        case Kind.exactMoment: self = .admin(.exactMoment)
+        case Kind.clear, Kind.exactClear:
+            self = .admin(.clear(try ClearRequest(decoding: &buffer, isExact: kind == Kind.exactClear)))
         case Kind.access: self = .admin(.access(try AccessRequest(decoding: &buffer)))
         case Kind.transact: self = .admin(.transact(try ClientCommit(decoding: &buffer)))
         case Kind.operate: self = .admin(.operate(try KeyOperationRequest(decoding: &buffer)))

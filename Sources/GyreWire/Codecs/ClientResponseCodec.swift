@@ -24,6 +24,8 @@ import NIOCore
 /// - 0x22 inquired: counted JSON (≤ 15 MiB). `Sources/GyreInquiries` defines the fields of each topic.
 /// - 0x24 operated: see `KeyOutcome`
 /// - 0x25 cut: cut response
+/// - 0x30 exact moment: moment
+/// - 0x31 surveyed: as 11, then a context (1 to 65,536 entries)
 extension ClientResponse {
     private enum Kind {
         // On the wire; never renumber.
@@ -44,6 +46,8 @@ extension ClientResponse {
         static let inquired: UInt8 = 0x22
         static let operated: UInt8 = 0x24
         static let cut: UInt8 = 0x25
+        static let exactMoment: UInt8 = 0x30
+        static let surveyed: UInt8 = 0x31
     }
 
     /// Appends the kind, followed by its fields.
@@ -91,10 +95,10 @@ extension ClientResponse {
             buffer.writeInteger(Kind.cut)
             try response.encode(into: &buffer)
         case .moment(let moment):
-            buffer.writeInteger(Kind.moment)
+            buffer.writeInteger(moment.isExact ? Kind.exactMoment : Kind.moment)
             moment.encode(into: &buffer)
         case .cleared(let page):
-            buffer.writeInteger(Kind.cleared)
+            buffer.writeInteger(page.authors.isEmpty ? Kind.cleared : Kind.surveyed)
             page.encode(into: &buffer)
         case .inquired(let body):
             buffer.writeInteger(Kind.inquired)
@@ -132,8 +136,10 @@ extension ClientResponse {
         case Kind.ring: self = .ring(try RingReport(decoding: &buffer))
         case Kind.listed: self = .listed(try ListedNames(decoding: &buffer))
         case Kind.cut: self = .cut(try CutResponse(decoding: &buffer))
-        case Kind.moment: self = .moment(try Moment(decoding: &buffer))
-        case Kind.cleared: self = .cleared(try ClearedKeys(decoding: &buffer))
+        case Kind.moment: self = .moment(try Moment(decoding: &buffer, isExact: false))
+        case Kind.exactMoment: self = .moment(try Moment(decoding: &buffer, isExact: true))
+        case Kind.cleared: self = .cleared(try ClearedKeys(decoding: &buffer, hasAuthors: false))
+        case Kind.surveyed: self = .cleared(try ClearedKeys(decoding: &buffer, hasAuthors: true))
         case Kind.inquired: self = .inquired(try buffer.readCounted(bytesMax: Inquiry.answerBytesMax))
         case Kind.operated: self = .operated(try KeyOutcome(decoding: &buffer))
         case Kind.access: self = .access(try AccessReport(decoding: &buffer))

@@ -1,7 +1,7 @@
 import GyreBase
 import GyreMessages
 
-/// The wire has ten kinds of failure. The other causes are sent as one of those.
+/// The wire has eleven kinds of failure. The other causes are sent as one of those.
 ///
 /// - 1 unavailable: u8 needed, u8 got
 /// - 2 unknown: u8 needed, u8 got
@@ -13,6 +13,7 @@ import GyreMessages
 /// - 8 corrupt
 /// - 9 exists
 /// - 10 denied: reason
+/// - 11 absent nodes, only in response to a clear with an exact moment
 ///
 /// The other causes are sent as follows:
 ///
@@ -37,6 +38,7 @@ extension Failure {
         static let corrupt: UInt8 = 8
         static let exists: UInt8 = 9
         static let denied: UInt8 = 10
+        static let absentNodes: UInt8 = 11
     }
 
     /// Fixed reasons that identify a cause. The previous release compares them, so they cannot change.
@@ -76,6 +78,7 @@ extension Failure {
             buffer.writeReason(reason)
         case .notMember: buffer.writeInteger(Kind.notMember)
         case .corrupt: buffer.writeInteger(Kind.corrupt)
+        case .absentNodes: buffer.writeInteger(Kind.absentNodes)
         case .exists, .lockBusy, .conflict: buffer.writeInteger(Kind.exists)
         case .denied(let reason):
             buffer.writeInteger(Kind.denied)
@@ -114,6 +117,7 @@ extension Failure {
         case Kind.badRequest: self.init(reason: try buffer.readReason())
         case Kind.notMember: self = .notMember
         case Kind.corrupt: self = .corrupt
+        case Kind.absentNodes: self = .absentNodes
         case Kind.exists: self = .exists
         case Kind.denied: self = .denied(try buffer.readReason())
         default: throw .invalid(field: "failure")

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreCausality
 import GyreMessages
 import NIOCore
 
@@ -45,11 +46,13 @@ extension ListedNames {
 /// - omitted: all, including deleted ones
 /// - 1 live objects
 /// - 2 all objects in the given groups of tokens: list (≤ 4,096) of positions, ascending
+/// - 3 the authors of the live objects: u64 hash of the ring
 extension ListQuestion {
     private enum Scope {
         // On the wire; never renumber.
         static let living: UInt8 = 1
         static let groups: UInt8 = 2
+        static let authors: UInt8 = 3
     }
 
     /// Appends the position, last token, optional bucket, prefix and scope. The scope is omitted if it is `held`.
@@ -66,6 +69,9 @@ extension ListQuestion {
             buffer.writeInteger(Scope.groups)
             try buffer.writeCount(groups.count, countMax: Self.entriesMax)
             for group in groups { buffer.writeInteger(group.rawValue) }
+        case .authors(let ring):
+            buffer.writeInteger(Scope.authors)
+            buffer.writeInteger(ring)
         }
     }
 
@@ -93,6 +99,7 @@ extension ListQuestion {
                 groups.append(group)
             }
             return .groups(groups)
+        case Scope.authors: return .authors(ring: try buffer.readFixed())
         default: throw .invalid(field: "list scope")
         }
     }
@@ -102,11 +109,13 @@ extension ListQuestion {
 ///
 /// - 1 page: list (≤ 4,096) of (name, counted record without values and metadata), optional position
 /// - 2 refused
+/// - 3 authors: context (≤ 65,536 entries), optional position
 extension ListAnswer {
     private enum Kind {
         // On the wire; never renumber.
         static let page: UInt8 = 1
         static let refused: UInt8 = 2
+        static let authors: UInt8 = 3
     }
 
     /// Appends the kind. For a page, the objects with their records and the optional position follow.
@@ -119,6 +128,10 @@ extension ListAnswer {
                 entry.name.encode(into: &buffer)
                 buffer.writeCounted(entry.record)
             }
+            buffer.writePosition(next)
+        case .authors(let authors, let next):
+            buffer.writeInteger(Kind.authors)
+            authors.encode(into: &buffer)
             buffer.writePosition(next)
         case .refused: buffer.writeInteger(Kind.refused)
         }
@@ -137,6 +150,9 @@ extension ListAnswer {
                 entries.append(NamedRecord(name: name, record: record))
             }
             self = .page(entries, next: try buffer.readOptionalPosition())
+        case Kind.authors:
+            let authors = try VersionVector(decoding: &buffer, countMax: Moment.authorsMax)
+            self = .authors(authors, next: try buffer.readOptionalPosition())
         case Kind.refused: self = .refused
         default: throw .invalid(field: "list answer")
         }

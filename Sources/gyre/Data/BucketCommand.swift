@@ -158,9 +158,9 @@ struct BucketCommand: AsyncParsableCommand {
             commandName: "clear",
             abstract: "Delete all keys in a bucket.",
             discussion: """
-                Deletes every key that exists when the command starts. Keys written after that are kept, and so are \
-                the bucket's properties. With conflicts=lww, a concurrent update to an existing counter or collection \
-                may be deleted together with it.
+                Deletes every key that exists when the command starts. Keys that are set after the first deletion are kept, \
+                and so are the bucket's properties. A concurrent update to an existing value may be deleted together \
+                with it. The command is refused while too many nodes are down or waiting for hints.
 
                 The deletion runs on the nodes and continues if one of them fails. If the command fails or is \
                 interrupted, run it again to delete the remaining keys.

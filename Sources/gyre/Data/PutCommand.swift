@@ -137,9 +137,9 @@ struct DeleteCommand: AsyncParsableCommand {
             concurrent put is not deleted. In a strict bucket, unless --w is below a majority, the command deletes \
             the whole key atomically, as the Redis command DEL does.
 
-            With --prefix, it deletes every matching key that exists when the command starts. Keys written after that \
-            are kept. At a terminal, it first asks for confirmation. If the command fails, run it again. To delete all \
-            keys in a bucket, use 'gyre bucket clear'.
+            With --prefix, it deletes every matching key that exists when the command starts. Keys that are set after \
+            the first deletion are kept. At a terminal, it first asks for confirmation. If the command fails, run it \
+            again. To delete all keys in a bucket, use 'gyre bucket clear'.
             """
     )
 

@@ -94,7 +94,9 @@ struct MergeRuleTests {
         try cluster.wait(.seconds(3))
         cluster.isolate([0])
         try converse("wait 15000\nRPUSH q j3\nEXPIRE s 900\nINCR n", in: cluster)
-        try converse("FLUSHDB -> +OK\nwait 10000", in: cluster, on: cluster.connect(1))
+        // With W = 1, a flush is refused while any node is unreachable.
+        _ = try cluster.ask(.admin(.bucketSet(BucketName(ByteBuffer(string: "redis")), [.writes(.quorum)])), at: 1)
+        try converse("wait 3000\nFLUSHDB -> +OK\nwait 10000", in: cluster, on: cluster.connect(1))
         cluster.isolate([])
         try converse("wait 30000\nLRANGE q 0 -1 | GET s | GET n -> *1 $2 j3 $-1 $1 1", in: cluster)
     }

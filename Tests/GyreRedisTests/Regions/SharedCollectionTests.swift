@@ -35,7 +35,7 @@ struct SharedCollectionTests {
         let sum = "\(11 * nodes.count)"
         try regions.expect(["ZSCORE z hot", "ZCARD z"], "$\(sum.count) \(sum) :\(101 + 10 * nodes.count)")
         let commands = 20 * nodes.count
-        #expect((regions.recordBytes - before) / commands / (nodes.count - 1) < 2_000)
+        #expect((regions.recordBytes - before) / commands / (nodes.count - 1) < 2_500)
     }
 
     @Test func aReplayIsNotSentBack() throws {

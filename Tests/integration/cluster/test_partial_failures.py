@@ -29,7 +29,7 @@ def nodes(cluster):
     return cluster(3, replicas=1, partitions=8, durability="none", sloppy="off")
 
 
-def test_clear_and_flush_state_how_many_keys_they_deleted(nodes):
+def test_clear_and_flush_that_cannot_finish_delete_nothing(nodes):
     for bucket in ("carts", "redis"):
         fill(nodes[0], bucket)
     # A clear starts with the first partition, so stop the node that it needs last.
@@ -40,9 +40,7 @@ def test_clear_and_flush_state_how_many_keys_they_deleted(nodes):
         until(lambda node=node: "unavailable" in node.gyre("keys", "--bucket=carts", code=None).stderr, "the node is missed")
     failure, reply = together(lambda: first.json("bucket", "clear", "carts", "--timeout=1s", code=2), lambda: first.client()("FLUSHDB"))
     nodes.start()
-    assert 0 < confirmed(failure["message"]) <= KEY_COUNT - count(first, "carts")
-    assert failure["may_have_happened"] and "remaining keys" in failure["try"]
-    # A flush that cannot finish does not begin.
+    assert not failure["may_have_happened"] and count(first, "carts") == KEY_COUNT
     assert reply.startswith("UNAVAILABLE") and count(first, "redis") == KEY_COUNT
 
 

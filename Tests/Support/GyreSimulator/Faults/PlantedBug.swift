@@ -89,6 +89,16 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case forwardAgain
     /// A clear deletes writes that were made after it began.
     case clearTooLate
+    /// A clear judges the authors that have not answered by their timestamps.
+    case clearByTimestamp
+    /// A clear deletes everything of the authors that have not answered, even later writes.
+    case clearUnknownAuthors
+    /// A clear ignores the authors that its survey has found.
+    case clearWithoutSurvey
+    /// A clear ignores that nodes are silent or have yet to receive hints.
+    case clearBesideHints
+    /// A clear counts the nodes that were absent at its cutoff separately from the silent owners of a page.
+    case clearForgetsAbsent
     /// Tombstones are collected although a member still has hints.
     case collectBesideHints
     /// Tombstones are collected while a member has operations in flight that began before the tombstones were listed.
@@ -257,6 +267,16 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
         switch self {
         case .followExcused, .cancelAlwaysWins, .neverYield, .markEarly, .excuseUnsynced, .noAutomaticCancel, .veto,
             .keepMarks, .newDiskSwitchesFirst, .newDiskFollowsOne, .newDiskInheritsMarks:
+            true
+        default: false
+        }
+    }
+
+    /// Whether the bug concerns clears. Runs with other bugs have none.
+    package var isOfClears: Bool {
+        switch self {
+        case .clearTooLate, .clearByTimestamp, .clearUnknownAuthors, .clearWithoutSurvey, .clearBesideHints,
+            .clearForgetsAbsent:
             true
         default: false
         }

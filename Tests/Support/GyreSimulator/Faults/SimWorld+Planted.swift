@@ -74,13 +74,9 @@ extension SimWorld {
         return isForOriginal ? redirection.original : self.nodes[from].id
     }
 
-    /// Falsifies a response: it hides one sibling while keeping the full context, or makes a `Moment` cover future
-    /// writes.
+    /// Falsifies a response: it hides one sibling while keeping the full context, or misleads a clear.
     func tampered(_ response: ClientResponse, to operation: ClientOperation) -> ClientResponse {
-        if self.options.plantedBug == .clearTooLate, case .moment(let moment) = response {
-            let late = moment.unissued.entries.map { Dot(node: $0.node, counter: .max) }
-            return .moment(Moment(unissued: VersionVector(late), date: moment.date))
-        }
+        if self.options.plantedBug?.isOfClears ?? false { return self.tamperedForClear(response) }
         guard self.options.plantedBug == .contextTooWide, case .found(let bytes) = response,
             let siblings = try? Siblings(encoded: bytes), siblings.versions.count > 1,
             let fewer = Siblings(context: siblings.context, versions: Array(siblings.versions.dropLast()))

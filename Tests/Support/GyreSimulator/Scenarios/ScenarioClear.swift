@@ -7,7 +7,7 @@ extension ScenarioStage {
     /// Asks a node for a `Moment`, which identifies the writes made so far, and saves it. Returns nil on success, or
     /// else the text of the failure.
     mutating func fixMoment(at node: Int) throws(Violation) -> String? {
-        let answer = try self.answer(.admin(.moment(after: nil)), kind: .clear, key: 0, node: node)
+        let answer = try self.answer(.admin(.exactMoment), kind: .clear, key: 0, node: node)
         guard case .moment(let moment) = answer else { return ScenarioText.answer(answer, isWrite: false) }
         self.moment = moment
         return nil

@@ -60,8 +60,7 @@ enum ScenarioText {
         case .corrupt: "corrupt: no sound copy answered\(never)"
         case .exists: "refused: it exists\(never)"
         case .diskFull, .clocksDisagree, .readOnly, .longList, .missingSegment, .notAtomic, .lockBusy, .lockTimeout,
-            .conflict,
-            .unexpectedResponse:
+            .conflict, .absentNodes, .unexpectedResponse:
             "refused: \(failure)\(never)"
         case .denied(let reason): "denied: \(reason)"
         }

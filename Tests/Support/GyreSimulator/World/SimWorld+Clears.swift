@@ -7,6 +7,9 @@ struct Clearing {
     /// For each key, the writes that the clear must remove. They were acknowledged before it began, by enough owners
     /// that every read sees them.
     let due: [[UInt64]]
+    /// For each key, the further writes that an exact clear must remove. They were acknowledged by W nodes, which may
+    /// include fallbacks.
+    let dueIfExact: [[UInt64]]
     /// For each key, the number of puts that had been applied when the clear began.
     let putsBefore: [Int]
     /// The progress of the clear. Nil until the client has received the `Moment` that determines which writes to
@@ -25,9 +28,17 @@ extension SimWorld {
         let due = self.workload.names.indices.map { key in
             self.acknowledgedWrites(key).filter { self.meets($0) }.map(\.write)
         }
-        self.clearing = Clearing(due: due, putsBefore: self.oracle.keys.map(\.entries.count))
+        let dueIfExact = self.workload.names.indices.map { key in
+            self.acknowledgedWrites(key).filter { !self.meets($0) && self.hasStandardWrites($0) }.map(\.write)
+        }
+        self.clearing = Clearing(due: due, dueIfExact: dueIfExact, putsBefore: self.oracle.keys.map(\.entries.count))
         self.keysDeleted.formUnion(self.workload.names.indices)
-        return self.clear(client, .moment(after: nil))
+        return self.clear(client, .moment(after: nil, isExact: self.options.plantedBug != .clearByTimestamp))
+    }
+
+    private func hasStandardWrites(_ one: Acknowledged) -> Bool {
+        let (replicas, writes) = (self.plan.replicas, self.plan.writes)
+        return self.plan.everyReplicas.count == 1 && one.size.count(of: replicas, standard: writes) >= writes
     }
 
     private func clear(_ client: Int, _ request: AdminRequest) -> ClientOperation {
@@ -38,6 +49,9 @@ extension SimWorld {
     /// Starts deleting once the client has received the `Moment`. Returns false if no clear is in progress.
     func beginClearing(_ moment: Moment, _ index: Int) -> Bool {
         guard self.clearing != nil, let bucket = self.workload.names.first?.bucket else { return false }
+        let isExact = moment.isExact || self.options.plantedBug == .clearByTimestamp
+        self.oracle.cutoffs.onTold(moment, isExact: isExact, at: self.queue.now)
+        self.oracle.judgesClears = self.oracle.cutoffs.areAllExact || !self.plan.faults.contains(.clock)
         self.clearing?.moment = moment
         self.clearing?.walk = ClearWalk(buckets: [bucket], moment: moment)
         return self.askNextPage(after: index)
@@ -47,14 +61,18 @@ extension SimWorld {
     func take(_ page: ClearedKeys, _ index: Int) throws(Violation) -> Bool {
         // The response may belong to an abandoned clear.
         guard case .admin(.clear(let request)) = self.operations[index].request,
-            self.clearing?.moment == request.moment
+            self.clearing?.moment?.date == request.moment.date
         else { return false }
         self.clearing?.walk?.take(page, of: request)
+        if request.isSurvey, self.clearing?.walk?.isSurveying == false {
+            self.oracle.cutoffs.onSurveyed(at: self.queue.now)
+        }
         if self.askNextPage(after: index) { return true }
         guard let clearing = self.clearing else { return false }
         self.clearing = nil
         self.mark(.clearedWhole)
-        for (key, writes) in clearing.due.enumerated() {
+        for (key, due) in clearing.due.enumerated() {
+            let writes = request.moment.isExact ? due + clearing.dueIfExact[key] : due
             let name = self.workload.names[key]
             // Skip the writes that have since been lost with a disk.
             let acknowledged = Set(self.acknowledgedWrites(key).map(\.write))
@@ -63,6 +81,31 @@ extension SimWorld {
                 durable: self.nodes.flatMap { $0.disk.knowledge(name) }, hasLostDisk: self.lostCopies(key) > 0)
         }
         return false
+    }
+
+    /// Falsifies the response to a step of a clear, as the planted bug requires.
+    func tamperedForClear(_ response: ClientResponse) -> ClientResponse {
+        func unbounded(_ dots: VersionVector) -> VersionVector {
+            VersionVector(dots.entries.map { Dot(node: $0.node, counter: .max) })
+        }
+        switch (self.options.plantedBug, response) {
+        case (.clearTooLate, .moment(var moment)):
+            moment.merge(Moment(unissued: unbounded(moment.unissued)))
+            return .moment(moment)
+        case (.clearBesideHints, .moment(var moment)):
+            moment.absent = []
+            return .moment(moment)
+        case (.clearForgetsAbsent, .moment(var moment)) where moment.absent.count < self.plan.writes:
+            moment.absent = []
+            return .moment(moment)
+        case (.clearUnknownAuthors, .cleared(var page)):
+            page.authors = unbounded(page.authors)
+            return .cleared(page)
+        case (.clearWithoutSurvey, .cleared(var page)) where !page.authors.isEmpty:
+            page.authors = VersionVector([Dot(node: NodeID(rawValue: .max), counter: 1)])
+            return .cleared(page)
+        default: return response
+        }
     }
 
     private func askNextPage(after index: Int) -> Bool {

@@ -126,7 +126,6 @@ extension SimWorld {
         }
         if case .buckets(let report) = response { try self.acknowledge(report, from: index) }
         if case .access = response { try self.acknowledgeAccess(number, from: index) }
-        if case .moment(let cutoff) = response { self.oracle.cutoffs.onTold(cutoff, at: self.queue.now) }
         let shown = self.tampered(response, to: operation)
         let isLost = self.plan.faults.contains(.network) && self.isServing && self.random.chance(1, in: 64)
         if isLost { return }
@@ -222,7 +221,7 @@ extension SimWorld {
             self.mark(.writeUnknown)
         case .unavailable, .overloaded, .tooLarge, .badRequest, .notMember, .corrupt, .exists, .denied, .diskFull,
             .clocksDisagree, .readOnly, .longList, .missingSegment, .notAtomic, .lockBusy, .lockTimeout, .conflict,
-            .unexpectedResponse:
+            .absentNodes, .unexpectedResponse:
             if case .unavailable = failure { self.mark(.unavailable) }
             // If the only fault is a change of N, every owner is reachable, so the request must not fail.
             if self.plan.faults == [.replicas], self.plan.nodeCount > 1, operation.request.name != nil,

@@ -21,7 +21,8 @@ extension SimWorld {
         var listRandom = root.split("listings")
         plan.lists = listRandom.chance(1, in: 4) && options.plantedBug == nil
         var clearRandom = root.split("clears")
-        plan.clears = clearRandom.chance(1, in: 4) && options.plantedBug == nil || options.plantedBug == .clearTooLate
+        plan.clears =
+            clearRandom.chance(1, in: 4) && options.plantedBug == nil || options.plantedBug?.isOfClears ?? false
         // In runs with clears, all deletes must come from a clear.
         if plan.clears { plan.deletePercent = 0 }
         var startRandom = root.split("start")

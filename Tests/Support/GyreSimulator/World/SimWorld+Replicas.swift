@@ -141,8 +141,7 @@ extension Failure {
         switch self {
         case .badRequest, .denied, .tooLarge, .exists, .readOnly, .longList, .lockBusy, .conflict: true
         case .unavailable, .lockTimeout, .unknown, .overloaded, .timeout, .notMember, .corrupt, .diskFull,
-            .clocksDisagree,
-            .missingSegment, .notAtomic, .unexpectedResponse:
+            .clocksDisagree, .absentNodes, .missingSegment, .notAtomic, .unexpectedResponse:
             false
         }
     }
