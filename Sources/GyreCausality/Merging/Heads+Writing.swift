@@ -54,7 +54,6 @@ extension Heads {
         dates.listsHidden = intent.has(.listsHidden)
         dates.isHyperLogLog = intent.has(.hyperLogLog)
         intent.set(.prepared)
-
         var controls: [(ControlField, ByteBuffer)] = []
         controls.reserveCapacity(6)
         if !isSet || isRestore { controls.append((.lifetime, dates.encoded)) }

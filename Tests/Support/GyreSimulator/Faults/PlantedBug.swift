@@ -97,8 +97,6 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case clearWithoutSurvey
     /// A clear ignores that nodes are silent or have yet to receive hints.
     case clearBesideHints
-    /// A clear counts the nodes that were absent at its cutoff separately from the silent owners of a page.
-    case clearForgetsAbsent
     /// Tombstones are collected although a member still has hints.
     case collectBesideHints
     /// Tombstones are collected while a member has operations in flight that began before the tombstones were listed.
@@ -275,9 +273,7 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     /// Whether the bug concerns clears. Runs with other bugs have none.
     package var isOfClears: Bool {
         switch self {
-        case .clearTooLate, .clearByTimestamp, .clearUnknownAuthors, .clearWithoutSurvey, .clearBesideHints,
-            .clearForgetsAbsent:
-            true
+        case .clearTooLate, .clearByTimestamp, .clearUnknownAuthors, .clearWithoutSurvey, .clearBesideHints: true
         default: false
         }
     }

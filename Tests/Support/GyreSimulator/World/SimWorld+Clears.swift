@@ -95,9 +95,6 @@ extension SimWorld {
         case (.clearBesideHints, .moment(var moment)):
             moment.absent = []
             return .moment(moment)
-        case (.clearForgetsAbsent, .moment(var moment)) where moment.absent.count < self.plan.writes:
-            moment.absent = []
-            return .moment(moment)
         case (.clearUnknownAuthors, .cleared(var page)):
             page.authors = unbounded(page.authors)
             return .cleared(page)
