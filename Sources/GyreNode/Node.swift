@@ -141,7 +141,8 @@ package struct Node: ~Copyable {
         }
         let open = try Self.openTransactions(of: recovered)
         let regionDocument = try RegionDocument(recovered.regions, region: options.regions.name)
-        let me = me.describing(recovered, holdsFormat: options.holdsFormat, hasClusterID: clusterID != nil)
+        let me = me.publishingWrites(of: options.quorum)
+            .describing(recovered, holdsFormat: options.holdsFormat, hasClusterID: clusterID != nil)
         self.options = options
         self.now = now
         self.me = me.node
@@ -356,6 +357,7 @@ package struct Node: ~Copyable {
         if self.now.instant.since(self.clocks.lastTick) >= QuietPeers.most / 2 { self.peers.quiet = QuietPeers() }
         self.continueHealth()
         self.continueStartup()
+        self.sendStopNotices()
         self.cuts.onTick(&self)
         self.answerStatusWithoutDisk()
         self.expireOperations()

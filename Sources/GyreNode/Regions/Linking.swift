@@ -45,6 +45,11 @@ extension Node {
             return "region \(change.region) is unknown; 'gyre region list' shows the linked regions"
         }
         if !change.seeds.isEmpty, let reason = self.objectionToLinks { return reason }
+        if case .region(let home) = change.home, ![self.regions.name, change.region].contains(home),
+            !self.isLinked(with: home)
+        {
+            return "invalid --home \(home.prefix(32)): specify \(self.regions.name), \(change.region) or none"
+        }
         let areAddresses = change.seeds.allSatisfy { PeerAddress(parsing: $0)?.description == $0 }
         return areAddresses && change.seeds.count <= RegionRecord.seedsMax
             ? nil : "specify 1 to \(RegionRecord.seedsMax) addresses in the form HOST:PORT"
@@ -58,7 +63,7 @@ extension Node {
         let linked = self.regions.staged.records.filter { !$0.isRemoved }.map(\.region)
         return self.buckets.table.records.compactMap(\.properties.home?.region).first { !linked.contains($0) }.map {
             "a bucket in region \(self.regions.name) still has the removed region \($0) as its home. "
-                + "Find the bucket with 'gyre status', then run: gyre bucket set BUCKET home=none"
+                + "First run: gyre region move-homes \($0) \(self.regions.name)"
         }
     }
 
@@ -112,8 +117,14 @@ extension Node {
         {
             self.learnLinks(hello.table)
         }
+        if let address = connection.dialled {
+            state[hello.region]?.dialled[hello.node] = DialledProcess(incarnation: hello.incarnation, address: address)
+        }
         guard self.admits(hello, over: connection), let remote = state[hello.region] else { return }
+        // Answer even a process that is then refused, because it must have dialed this one before it admits it.
         if connection.dialled == nil { self.greet(connection) }
+        if let reason = self.objection(toUndialled: hello, of: remote) { return self.refuse(connection, reason) }
+        if let reason = self.objection(toUncheckedRegion: remote, of: hello) { return self.refuse(connection, reason) }
         if let other = remote.connection(to: hello.node), let known = other.hello {
             // There are two connections to this node. The tie breakers make both ends close the same one.
             if known.tieBreaker ^ other.tieBreaker < hello.tieBreaker ^ connection.tieBreaker {
@@ -137,7 +148,10 @@ extension Node {
             reason = "\(self.membership.me.name) has no record of this region link"
         } else if record?.banned.contains(hello.node) ?? false {
             reason = "node \(hello.node) was removed from its region"
-        } else if let objection = self.copyObjection(to: hello) {
+        } else if let objection = self.rivalObjection(to: hello) {
+            self.refuse(connection, objection)
+            return false
+        } else if self.regions[hello.region]?.hasDialled(hello) == true, let objection = self.diskObjection(to: hello) {
             self.refuse(connection, objection)
             return false
         } else if let difference = self.hello(over: connection).difference(from: hello) {
@@ -177,17 +191,7 @@ extension Node {
         let state = self.regions
         let isNewLink = state[hello.region] == nil
         let own = self.hello(over: connection, invites: hello.invites)
-        guard connection.dialled == nil else {
-            self.close(connection)
-            guard let invitation = state.invitation, invitation.change.region == hello.invites,
-                var record = hello.table.first(where: { $0.name == hello.region })
-            else { return }
-            record.seeds = invitation.change.seeds
-            record.seedsVersion = record.seedsVersion &+ 1
-            state.invitation = nil
-            self.learnLinks(hello.table + [record], isEmpty: connection.survey?.isEmpty ?? false)
-            return self.answerWhenKept(invitation.target ?? .nobody)
-        }
+        guard connection.dialled == nil else { return self.onAcceptance(hello, over: connection) }
         if isNewLink { connection.requestingRegion = hello.regionName }
         var reason = own.difference(from: hello) ?? own.objection(toJoining: hello) ?? self.objection(toAccessOf: hello)
         if reason == nil {
@@ -205,9 +209,31 @@ extension Node {
         if let reason { return self.refuse(connection, reason) }
         if isNewLink, !self.isChecked(connection) { return }
         self.endLinkRequest(over: connection, as: .accepted)
-        self.learnLinks(own.table + hello.table, isEmpty: connection.survey?.isEmpty ?? false)
+        if let homes = connection.survey?.homes { self.storeHomes(homes) }
+        // For an existing link, the sender may be a copy, whose table must not reach the regions.
+        if isNewLink { self.learnLinks(own.table + hello.table, isEmpty: connection.survey?.isEmpty ?? false) }
         self.say(.region(.hello(self.hello(over: connection, invites: hello.invites))), over: connection)
         self.close(connection)
+    }
+
+    /// Completes a `gyre region add` that the invited node has accepted.
+    private mutating func onAcceptance(_ hello: LinkHello, over connection: RemoteConnection) {
+        let state = self.regions
+        self.close(connection)
+        guard let invitation = state.invitation, invitation.change.region == hello.invites,
+            var record = hello.table.first(where: { $0.name == hello.region })
+        else { return }
+        if let objection = self.copyObjection(to: hello) { return self.endInvitation(objection.reason) }
+        state.invitation = nil
+        if let homes = connection.survey?.homes { self.storeHomes(homes) }
+        if let remote = state[hello.region] {
+            self.replaceSeeds(of: remote, with: invitation.change.seeds)
+        } else {
+            record.seeds = invitation.change.seeds
+            record.seedsVersion &+= 1
+            self.learnLinks(hello.table + [record], isEmpty: connection.survey?.isEmpty ?? false)
+        }
+        self.answerWhenKept(invitation.target ?? .nobody)
     }
 
     mutating func refuse(_ connection: RemoteConnection, _ reason: String, isRemoved: Bool = false) {

@@ -111,6 +111,8 @@ final class RemoteRegion {
     /// `ClusterClock.origin` computes. It is kept during an outage, and is nil until the region first answers.
     private(set) var clockOrigin: Int64?
     var outage: Outage?
+    /// The process of each node that this process has last dialed. No other one is admitted.
+    var dialled: [NodeID: DialledProcess] = [:]
     /// When each node of the region last reported its dot ceiling to this process.
     var pingedAt: [NodeID: Instant] = [:]
     /// When a node of the region was last refused because of the authentication modes.
@@ -161,6 +163,8 @@ final class RegionState {
     /// The linked regions, in the order of their records.
     var remotes: [RemoteRegion] = []
     var fills: FirstFills
+    /// What a member has told this node about the nodes of regions whose links it has not stored yet.
+    var inheritedNodes: [UInt64: [RemoteNode]] = [:]
     var incarnations: [NodeIncarnation]
     /// The stored document with the current incarnation added, until it is written back; nil without links.
     var startDocument: RegionDocument?
