@@ -70,6 +70,14 @@ final class TestCluster {
             arguments, files: self.data(index), command: self.isApart ? asOwnUser : [GyreProgram.path])
     }
 
+    /// Starts a node with `--hold` at the spare address. It is not counted as a node, and must end before `addSpare`.
+    func startVisitor(_ name: String) throws -> NodeProcess {
+        let data = "\(self.directory)/\(name)"
+        let arguments = ["--name", name, "--data", data, "--listen", self.spare.address, "--hold"] + self.options
+        return try NodeProcess(
+            arguments + self.addresses.flatMap { ["--seed", $0] }, files: data, command: [GyreProgram.path])
+    }
+
     /// Waits for the node's `ready` line; says how long after its start that came.
     @discardableResult
     func ready(_ index: Int, within limit: Duration = .seconds(15)) async throws -> Duration {

@@ -20,7 +20,7 @@ enum Torture {
                gyre-torture ring [--keys 1000000] [--value 1000] [--rate 1000] [--timed 1] [--joins 3]
                gyre-torture cancel [--kills 10] [--rate 500] [--seed S]
                gyre-torture redis [--nodes 5] [--seconds 35] [--kills 3] [--cuts 0] [--rolls 1]
-                                  [--joins 1] [--strict 1] [--seed S]
+                                  [--joins 1] [--takeovers 0] [--strict 1] [--seed S]
                gyre-torture sites [--rounds 2]
         Each starts nodes of its own on loopback, and ends them. --keep leaves data and logs where they are.
         ring: --timed 0 only tells what depends on the machine's speed. handoff: --signal 9 kills. damage: --full 1 lets 100,000 keys differ as well.
@@ -28,6 +28,7 @@ enum Torture {
         redis: the nodes get no options but their names, directories and addresses.
         redis: --strict 0 selects available mode, and checks only the guarantees that remain.
         redis: --rolls 0 omits the rolling restarts, and --joins 0 the node that joins.
+        redis: --takeovers 1 adds takeovers that are given back. It needs five strict nodes and no cuts.
         """
 
     private static let commands = [

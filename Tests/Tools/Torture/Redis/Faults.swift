@@ -1,6 +1,8 @@
+import Foundation
 import Glibc
 import GyreBase
 import Synchronization
+import TestProcess
 
 /// What is done to the nodes under the Redis clients. Each fault ends with all nodes running.
 struct Faults {
@@ -17,12 +19,14 @@ struct Faults {
         case alone
         /// A new node takes over its share of the keys. There is one for each run.
         case join
+        /// A new node takes over from a dead one while other nodes are down in turn, and gives the position back.
+        case takeover
         /// The network loses one node, the way between two, or the way between two halves.
         case isolate, sever, split
 
         var isCut: Bool { [.isolate, .sever, .split].contains(self) }
         /// Whether a key may be without most of its owners.
-        var isWide: Bool { self == .outage || self == .alone || self.isCut }
+        var isWide: Bool { self == .outage || self == .alone || self == .takeover || self.isCut }
     }
 
     let cluster: TestCluster
@@ -70,6 +74,9 @@ struct Faults {
             victims = [new]
             try self.cluster.start(new, seeds: nodes)
             try await self.cluster.ready(new, within: Self.patience)
+        case .takeover:
+            victims = Array(nodes.prefix(3))
+            try await self.takeOver(from: one, without: others[0], others[1], asking: others[2])
         case .isolate: try await self.network?.cut([one], from: others, for: self.cutTime())
         case .sever:
             victims = Array(nodes.prefix(2))
@@ -86,6 +93,39 @@ struct Faults {
     func start(_ nodes: [Int]) async throws {
         for node in nodes { try self.cluster.start(node) }
         for node in nodes { try await self.cluster.ready(node, within: Self.patience) }
+    }
+
+    /// Replaces `old`, which returns before the takeover can end, because `blocker` is down. The new node then leaves.
+    private func takeOver(from old: Int, without blocker: Int, _ third: Int, asking asked: Int) async throws {
+        let name = "new\(self.recorder.now)"
+        let node = ["--node", self.cluster.addresses[asked]]
+        try await self.cluster.killTogether([old, blocker])
+        let visitor = try self.cluster.startVisitor(name)
+        defer { if visitor.process.isRunning { visitor.process.send(SIGKILL) } }
+        func isReplacing() -> Bool {
+            // The file is missing until the node has started.
+            let identity = try? String(
+                contentsOfFile: "\(self.cluster.directory)/\(name)/identity.json", encoding: .utf8)
+            return identity?.contains("replaces") ?? false
+        }
+        // The command would be an ordinary replacement if only one of the nodes were known to be down.
+        try await wait(Self.patience, every: .milliseconds(200), until: "two nodes are down") {
+            let status = try await self.cluster.gyre(["status"] + node).out
+            return [old, blocker].allSatisfy { status.contains("\(self.cluster.name($0)) is down") }
+        }
+        try await wait(Self.patience, every: .milliseconds(200), until: "\(name) takes over") {
+            _ = try await self.cluster.gyre(["replace", self.cluster.name(old), "--with", name] + node)
+            return isReplacing()
+        }
+        try await Task.sleep(for: .seconds(4))
+        try await self.cluster.stop(third, SIGKILL)
+        try await Task.sleep(for: .seconds(3))
+        try await self.start([old])
+        try await wait(Self.patience, until: "\(name) gives the position back") { !isReplacing() }
+        try await self.start([blocker, third])
+        let left = try await self.cluster.gyre(["leave", name, "--wait"] + node, within: Self.patience)
+        try demand(left.code == 0, "\(name) does not leave: \(left.error)")
+        _ = try await visitor.process.ended()
     }
 
     /// Draws the roaming clients to the node, and sends the signal while it is running their requests.

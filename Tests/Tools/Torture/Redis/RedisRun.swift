@@ -17,6 +17,8 @@ struct RedisRun {
     private let hasCuts: Bool
     private let hasRollingRestarts: Bool
     private let hasJoin: Bool
+    /// Whether takeovers are given back. This needs five strict nodes and no cuts.
+    private let hasTakeovers: Bool
     /// Whether every guarantee must hold throughout the run, including linearizability.
     private let isStrict: Bool
     private let seed: UInt64
@@ -30,6 +32,7 @@ struct RedisRun {
         self.hasCuts = words.number("cuts", or: 0) == 1
         self.hasRollingRestarts = words.number("rolls", or: 1) == 1
         self.hasJoin = words.number("joins", or: 1) == 1
+        self.hasTakeovers = words.number("takeovers", or: 0) == 1
         self.isStrict = words.number("strict", or: 1) == 1
         self.seed = words.seed
         self.isKept = words.isKept
@@ -154,6 +157,7 @@ struct RedisRun {
     private func inflict(_ faults: inout Faults) async throws {
         let kinds = Faults.Kind.allCases.filter { $0 != .join && (self.hasCuts || !$0.isCut) }
             .filter { self.hasRollingRestarts || $0 != .roll }
+            .filter { self.hasTakeovers || $0 != .takeover }
         let stages = self.hasFallbacks ? [kinds.filter { !$0.isWide }, kinds.filter(\.isWide)] : [kinds]
         let start = self.recorder.now
         for (stage, kinds) in stages.enumerated() {
