@@ -31,7 +31,9 @@ extension Node {
                 // The process was paused, and the client has given up.
                 self.counters.timeouts += 1
                 self.answer(entry.target, .failed(.timeout))
-            } else if now < entry.releaseAt, self.needsConnections(entry.request, entry.target) {
+            } else if self.startup.phase != .over, now < entry.releaseAt,
+                self.needsConnections(entry.request, entry.target)
+            {
                 self.startup.append(entry)
             } else {
                 self.traces.incoming = entry.trace
