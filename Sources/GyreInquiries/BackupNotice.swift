@@ -61,7 +61,7 @@ package struct BackupNotice: Question, Hashable {
     package var renewsLease = false
     /// Sets the maximum age of the destination. Nil leaves it unchanged.
     package var maxAgeMilliseconds: UInt64?
-    /// The serial that the run is about to write into its receipt. It is sent only after format 30 is adopted.
+    /// The serial that the run is about to write into its receipt. Nodes of the previous release never receive it.
     package var serial: BackupSerial?
     /// For a `failed` event, the duration of the run.
     package var elapsedMilliseconds: UInt64?

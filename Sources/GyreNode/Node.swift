@@ -176,9 +176,7 @@ package struct Node: ~Copyable {
         self.inspections = SlotTable(kind: .inspection, incarnation: incarnation)
         self.clears = SlotTable(kind: .clear, incarnation: incarnation)
         self.diskWork = SlotTable(kind: .diskWork, incarnation: incarnation)
-        let mayHaveGrantedLocks = recovered.counterFloor > 1 && !known.isEmpty
-        let grantsFrom = mayHaveGrantedLocks ? now.instant.advanced(by: options.lockFarewell) : .start
-        self.locks = LockTable(incarnation: incarnation, from: grantsFrom)
+        self.locks = LockTable(incarnation: incarnation, from: Self.firstGrant(recovered, known, options, at: now))
         let salt = StableHash.xxh3(incarnation, seed: me.node.rawValue)
         self.handoff = HintedHandoff(recovered, options, me: me.node, incarnation: incarnation, client: salt)
         self.exchanges = Exchanges(incarnation: incarnation, options: options.exchange)
@@ -193,6 +191,14 @@ package struct Node: ~Copyable {
         self.transactions = TransactionState(incarnation: salt, at: now.instant)
         self.ballots = BallotState(counter: .init(document: recovered.ballots, incarnation: salt, at: now.instant))
         self.recover(recovered, transactions: open)
+    }
+
+    /// When the locks that an earlier run may have granted have expired.
+    private static func firstGrant(
+        _ recovered: RecoveredState, _ known: [MemberRecord], _ options: NodeOptions, at now: Now
+    ) -> Instant {
+        let mayHaveGrantedLocks = recovered.counterFloor > 1 && !known.isEmpty
+        return mayHaveGrantedLocks ? now.instant.advanced(by: options.lockFarewell) : .start
     }
 
     private static func gossipedTables(of recovered: RecoveredState, _ options: NodeOptions, series: OriginSeries)

@@ -58,9 +58,7 @@ extension Heads {
         controls.reserveCapacity(6)
         if !isSet || isRestore { controls.append((.lifetime, dates.encoded)) }
         if kind == nil || isEnd, self.followsCollection || metadata.has(.seen) && isEnd || kind != nil {
-            var writer = ByteWriter()
-            context.encode(into: &writer)
-            controls.append((.seen, writer.finish()))
+            controls.append((.seen, Self.seenField(context)))
         }
         if isEnd {
             controls.append((.end, ByteBuffer()))
@@ -75,6 +73,12 @@ extension Heads {
         if let fieldsEnd = metadata.control(.fieldsEnd) { controls.append((.fieldsEnd, fieldsEnd)) }
         controls.append((.intent, intent.encoded))
         metadata = metadata.with(controls)
+    }
+
+    private static func seenField(_ context: VersionVector) -> ByteBuffer {
+        var writer = ByteWriter()
+        context.encode(into: &writer)
+        return writer.finish()
     }
 
     /// The origins that a put inherits, or nil if it creates its value.

@@ -102,8 +102,7 @@ extension PeerMessage {
             name.encode(into: &buffer)
             buffer.writeCounted(record)
             role.encodeLast(with: need, into: &buffer)
-        case .replicated(_, let outcome):
-            buffer.writeInteger(outcome.rawValue)
+        case .replicated(_, let outcome): buffer.writeInteger(outcome.rawValue)
         case .fetch(_, let name, let whole):
             name.encode(into: &buffer)
             buffer.writeFlag(whole)
@@ -121,8 +120,7 @@ extension PeerMessage {
         case .forward(_, let timeoutMilliseconds, let request):
             buffer.writeInteger(timeoutMilliseconds)
             try request.encode(into: &buffer)
-        case .forwarded(_, let response):
-            try response.encode(into: &buffer)
+        case .forwarded(_, let response): try response.encode(into: &buffer)
         case .membership(let message): try message.encode(into: &buffer)
         case .hint(_, let target, let name, let record):
             try buffer.writeNode(target)
@@ -140,18 +138,14 @@ extension PeerMessage {
             buffer.writeInteger(step)
             try answer.encode(into: &buffer)
         case .repair(let message): try message.encode(into: &buffer)
-        case .inspect(_, let name):
-            name.encode(into: &buffer)
-        case .inspected(_, let inspection):
-            try inspection.encode(into: &buffer)
+        case .inspect(_, let name): name.encode(into: &buffer)
+        case .inspected(_, let inspection): try inspection.encode(into: &buffer)
         case .buckets(let message): try message.encode(into: &buffer)
         case .strictness(let message): try message.encode(into: &buffer)
         case .access(let message): try message.encode(into: &buffer)
         case .ring(let message): message.encode(into: &buffer)
-        case .list(_, let question):
-            try question.encode(into: &buffer)
-        case .listed(_, let answer):
-            try answer.encode(into: &buffer)
+        case .list(_, let question): try question.encode(into: &buffer)
+        case .listed(_, let answer): try answer.encode(into: &buffer)
         case .published(let channel, let message):
             buffer.writeCounted(channel)
             buffer.writeCounted(message)
