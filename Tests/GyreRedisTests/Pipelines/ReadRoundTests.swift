@@ -10,7 +10,7 @@ struct ReadRoundTests {
     private func filledCluster(nodes: Int = 3) throws -> RedisCluster {
         let cluster = try RedisCluster.strict(nodes: nodes)
         cluster.cacheAllRecords()
-        try cluster.run("MSET a 1 b 2 c 3")
+        try cluster.run("MSET a 1 b 2 c 3", at: 0)
         try cluster.pass(.milliseconds(500))
         _ = cluster.takeRequests()
         return cluster
