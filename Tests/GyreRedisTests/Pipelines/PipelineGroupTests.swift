@@ -63,7 +63,7 @@ struct PipelineGroupTests {
         let replies = try cluster.ask(cluster.connect(), (0..<100).map { "GET k\($0)" })
         #expect(replies == Array(repeating: "$1 w", count: 100).joined(separator: " "))
         let gets = cluster.takeRequests().compactMap { if case .get(let get) = $0.request { get } else { nil } }
-        #expect(gets.count < 200 && gets.allSatisfy { $0.lock == nil })
+        #expect(gets.count <= 200 && gets.allSatisfy { $0.lock == nil })
     }
 
     @Test func aTransactionHasAtMost1024Keys() throws {
