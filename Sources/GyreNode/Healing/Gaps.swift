@@ -57,6 +57,7 @@ final class Gaps<Host: GapHost & ~Copyable> {
 
     /// Whether any leaf is open.
     private(set) var hasGaps = false
+    var hasCorruptKeys: Bool { !self.corruptKeys.isEmpty }
     private var partitions: [Int: PartitionGap] = [:]
     private var corruptKeys = CorruptKeys()
     /// The keys that are being read from the disk to see whether they are still corrupt.

@@ -15,18 +15,23 @@ extension Node {
     /// Whether this node has fetched all partitions that it gains in the change.
     var isSynced: Bool {
         guard let sync = self.ringChange.sync, sync.plan == self.syncPlan else { return false }
-        return sync.waiting.isEmpty
+        // Equal Merkle roots do not prove that a record is readable, and the owners that depart may have the only
+        // intact copy.
+        return sync.waiting.isEmpty && !(self.reducesCopies && (self.trees.isSurveying || self.gaps.hasCorruptKeys))
     }
 
-    /// Whether the owners that keep a partition fetch it too, because a write that they missed may exist mainly on the
-    /// owners that lose it. This applies when N changes, and when a node leaves without a successor.
-    var allOwnersFetch: Bool {
+    /// Whether the change leaves each partition with fewer owners, because N is lowered or a node leaves without a
+    /// successor.
+    private var reducesCopies: Bool {
         guard let next = self.ringChange.nextRing else { return false }
         let base = self.ringChange.baseRing
         let present = base.members.count { !self.ringChange.isBanned($0.node) }
-        return self.ringChange.state.nextReplicas != nil
-            || next.ownersPerPartition < min(base.ownersPerPartition, present)
+        return next.ownersPerPartition < min(base.ownersPerPartition, present)
     }
+
+    /// Whether the owners that keep a partition fetch it too, because a write that they missed may exist mainly on the
+    /// owners that lose it.
+    var allOwnersFetch: Bool { self.ringChange.state.nextReplicas != nil || self.reducesCopies }
 
     private var syncPlan: RingSync.Plan? {
         guard let next = self.ringChange.nextRing else { return nil }
@@ -53,6 +58,7 @@ extension Node {
         var fromOthers: [Int: [NodeID]] = [:]
         var gainedByAll = 0
         let allOwnersFetch = self.allOwnersFetch
+        let reducesCopies = self.reducesCopies
         for index in 0..<self.options.partitionCount {
             let partition = PartitionID(index: index)
             guard !base.members.isEmpty else { break }
@@ -61,6 +67,7 @@ extension Node {
             gainedByAll += gaining.count
             guard gaining.contains(self.me) else { continue }
             sync.gained += 1
+            if reducesCopies { self.trees.survey(.all, of: index) }
             let sources = before.filter { $0 != self.me && !self.ringChange.isBanned($0) }
             if !sources.isEmpty { sync.waiting[index] = sources }
             let others = self.hasRemovedOwner(partition) ? holders.filter { !before.contains($0) } : []

@@ -66,6 +66,19 @@ def test_a_ring_change_does_not_turn_corrupt_values_into_absent_keys(cluster, ch
     assert_served([second], intact | dict.fromkeys(lost))
 
 
+def test_a_node_without_a_successor_does_not_leave_with_the_only_intact_copy(cluster):
+    nodes = cluster(3, partitions=16)
+    values = store(nodes, large_values(10))
+    for node in nodes[:2]:
+        node.stop()
+        corrupt_large_values(node, values)
+    nodes.start(wait=False)
+    wait_until_connected(nodes)
+    nodes[2].gyre("leave", "n3", "--force")
+    assert nodes[2].wait_for_exit() == 0
+    assert_served(nodes[:2], values)
+
+
 @pytest.mark.parametrize("is_copied_while_running", [True, pytest.param(False, marks=pytest.mark.long)], ids=["running", "stopped"])
 def test_an_old_copy_that_is_copied_over_the_store_revives_no_deleted_keys(cluster, is_copied_while_running):
     nodes = cluster(3)
