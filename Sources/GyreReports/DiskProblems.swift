@@ -55,7 +55,8 @@ extension StatusSummary {
         for row in members {
             let name = row.record.name
             if row.healthFault != nil { return "\(name) is degraded" }
-            if !row.faults.isEmpty { return "\(name) cannot reach all other nodes" }
+            // A seed that is no longer a member has no data.
+            if row.faults.contains(where: { $0.node != nil }) { return "\(name) cannot reach all other nodes" }
             if row.room?.refusesPuts(already: true) == true, members.count > 1 {
                 return "the disk of \(name) is full: free up space"
             }

@@ -108,7 +108,8 @@ struct CanStopCommand: AsyncParsableCommand {
         }
         if check.partitions > 0 { return "\(member.name) can stop, because all running nodes are about to stop" }
         return "\(member.name) can stop"
-            + (check.needsAllOwners ? ", but requests that need all owners fail until it is back" : "")
+            + (check.needsAllOwners
+                ? ", but reads or writes fail until it is back, because a default quorum needs all owners" : "")
     }
 
     private static func json(_ check: StopCheck, _ member: MemberRecord, canStop: Bool) -> JSONText {
