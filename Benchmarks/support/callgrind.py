@@ -44,9 +44,13 @@ class CountedCluster:
         clock.write_bytes(bytes(16))
         wrapper = ["valgrind", "--quiet", "--tool=callgrind", "--trace-children=yes"]
         wrapper += ["--instr-atstart=no", "--compress-strings=no", f"--callgrind-out-file={self._directory}/profile.%p"]
+        # One flush of a memtable in LevelDB's background thread can double a count.
+        wrapper += ["--toggle-collect=leveldb::DBImpl::BackgroundCall*", "--collect-atstart=yes"]
         env = rig.preload("slow_clock") | {"TEST_SLOW_CLOCK": clock}
         self.nodes: Cluster = rig.cluster(str(stripped), count, wrapper=wrapper, env=env)
         until(lambda: all(node.json("bucket", "show", "redis")["strict"] == "in_force" for node in self.nodes), "database 0 is strict")
+        # A node does additional work for each request during its first five seconds.
+        time.sleep(6)
         soon = 10**8
         with clock.open("r+b") as file:
             file.write(struct.pack("qq", time.time_ns() + soon, time.monotonic_ns() + soon))

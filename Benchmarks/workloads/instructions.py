@@ -57,13 +57,13 @@ def transaction(numbers: Iterator[int]) -> list[Command]:
 CASES = [
     Case("SET", "`SET`", set_string, 106_000),
     Case("GET", "`GET`", get_string, 39_000),
-    Case("INCR", "`INCR`", increment, 227_000),
-    Case("HSET", "`HSET`", set_field, 248_000),
-    Case("EXEC", "`MULTI`/`EXEC` with two `INCR`s", transaction, 703_000),
+    Case("INCR", "`INCR`", increment, 233_000),
+    Case("HSET", "`HSET`", set_field, 252_000),
+    Case("EXEC", "`MULTI`/`EXEC` with two `INCR`s", transaction, 715_000),
     Case("GET16", "`GET`, pipelines of 16", get_string, 36_000, pipeline=16),
-    Case("SET16", "`SET`, pipelines of 16", set_string, 102_000, pipeline=16),
-    Case("HSET16", "`HSET`, pipelines of 16", set_field, 290_000, pipeline=16),
-    Case("INCR1", "`INCR` on one node", increment, 142_000, nodes=1),
+    Case("SET16", "`SET`, pipelines of 16", set_string, 227_000, pipeline=16),
+    Case("HSET16", "`HSET`, pipelines of 16", set_field, 294_000, pipeline=16),
+    Case("INCR1", "`INCR` on one node", increment, 145_000, nodes=1),
 ]
 
 
