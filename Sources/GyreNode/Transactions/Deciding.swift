@@ -122,7 +122,9 @@ extension Node {
     private mutating func announce(_ outcome: TransactionOutcome, of part: Participation) {
         var nodes = part.parties?.holders ?? []
         for node in [self.me, part.id.coordinator] where !nodes.contains(node) { nodes.append(node) }
-        for node in nodes where !part.done.contains(node) && self.isReachable(node) {
+        for node in nodes where self.isReachable(node) {
+            // This node's own `done` may date from before it forgot the transaction, if a slow disk has delayed it.
+            guard !part.done.contains(node) || node == self.me && part.outcome == nil else { continue }
             self.tell(node, part.id, .outcome(outcome))
         }
     }

@@ -134,8 +134,13 @@ extension SimWorld {
         for key in Bank.twins { try self.checkCount(of: key, self.latest(key)?.value, "INV 23") }
         let isClean = { self.members.allSatisfy { $0.disk.recovered.transactions.isEmpty } }
         try self.poll(until: self.queue.now.advanced(by: .seconds(10)), isDone: isClean)
-        guard isClean() else {
-            throw Violation("INV 24", "a transaction is still unresolved on disk long after the faults ended")
+        for machine in self.members {
+            guard let stored = machine.disk.recovered.transactions.first else { continue }
+            let record = try? TransactionRecord.read(key: stored.key, value: stored.value)
+            throw Violation(
+                "INV 24",
+                "a transaction is still unresolved on the disk of node \(machine.index) long after the faults ended: "
+                    + (record.map { "\($0)" } ?? "unreadable"))
         }
     }
 }
