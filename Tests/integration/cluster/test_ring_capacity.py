@@ -35,6 +35,8 @@ def nodes(cluster):
         node.configure(wrapper=["unshare", "--mount", "sh", "-c", MOUNT, node.data])
     nodes.start()
     write(nodes[0], KEYS, VALUE_BYTES)
+    # If an owner has fallen behind, its hints occupy space on the other disks.
+    until(lambda: problems(nodes[0]) == [], "only the keys occupy the disks")
     return nodes
 
 
