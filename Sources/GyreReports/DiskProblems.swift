@@ -27,7 +27,8 @@ extension StatusSummary {
                 } else {
                     problems.append(
                         "\(name) has lost \(lost), and no node can provide a copy that is known to be current. "
-                            + "To give up this data, which you can then restore from a backup, run: \(command)")
+                            + "To continue with the copies that remain, which may be outdated or missing, run: \(command)"
+                    )
                 }
             } else if row.shortfall.contains(.lostRecords) {
                 let lost = report?.lossText(naming: 5) ?? "some keys"

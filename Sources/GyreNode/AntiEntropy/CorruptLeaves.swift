@@ -42,14 +42,24 @@ struct CorruptLeaves {
     /// Forgets the proof for a record that has been replaced or removed.
     mutating func noteReplaced(_ name: ObjectName) { self.proven[name] = nil }
 
+    /// What these corrupt records contribute to a leaf that was rebuilt without their earlier digests.
+    static func placeholderSum(of names: some Sequence<ObjectName>, _ salt: MerkleSalt) -> UInt64 {
+        names.reduce(0) { $0 &+ salt.element($1.token, digest: Self.placeholder) }
+    }
+
     /// Notes that a copy with this digest exists, and returns whether it is proven to equal the corrupt record.
-    mutating func offer(_ digest: UInt64, for name: ObjectName, in leaf: LeafID, _ salt: MerkleSalt) -> Bool {
+    ///
+    /// A leaf in a gap has been rebuilt. `deficit` is then its sum before the gap less its present sum, if that is known.
+    mutating func offer(_ digest: UInt64, for name: ObjectName, in leaf: LeafID, deficit: UInt64?, _ salt: MerkleSalt)
+        -> Bool
+    {
         if var loss = self.losses[leaf], loss.offers[name] != nil {
             loss.offers[name] = digest
             self.losses[leaf] = loss
             let offers = loss.offers.compactMapValues { $0 }
             let sum = offers.reduce(0) { $0 &+ salt.element($1.key.token, digest: $1.value) }
-            if offers.count == loss.offers.count, sum == loss.sum { self.proven.merge(offers) { _, new in new } }
+            let lost = loss.sum ?? deficit.map { $0 &+ Self.placeholderSum(of: loss.offers.keys, salt) }
+            if offers.count == loss.offers.count, sum == lost { self.proven.merge(offers) { _, new in new } }
         }
         return self.proven[name] == digest
     }

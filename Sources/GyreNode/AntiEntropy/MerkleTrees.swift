@@ -10,7 +10,6 @@ protocol TreeHost: NodeContext, ~Copyable {
     /// Reports the objects that a scan has found, and the leaves whose sums were wrong.
     mutating func noteScanned(_ objects: [ListedObject], in partition: Int, leaves: Range<Int>, corrected: LeafSet)
     mutating func beginHeal(_ name: ObjectName)
-    func isInGap(_ token: Token) -> Bool
 }
 
 /// The Merkle trees of a node's store (docs/internals/repair.md#merkle-trees).
@@ -108,10 +107,16 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
     }
 
     /// Whether a copy with this digest is proven to equal a corrupt record. If not, a later call may succeed.
-    func proves(_ digest: RecordDigest, of name: ObjectName) -> Bool {
+    ///
+    /// If the record's leaf is in a gap, `sumBeforeGap` is the sum that the leaf had before.
+    func proves(_ digest: RecordDigest, of name: ObjectName, sumBeforeGap: UInt64?) -> Bool {
         let leaf = self.leaf(of: name.token)
         if self.corruptLeaves.needsScan(name, in: leaf) { self.survey(LeafSet([leaf.leaf]), of: leaf.partition) }
-        return self.corruptLeaves.offer(digest.rawValue, for: name, in: leaf, self.forest.salt)
+        var deficit: UInt64?
+        if let sumBeforeGap, !self.unreliableLeaves(of: leaf.partition).contains(leaf.leaf) {
+            deficit = self.forest.tree(of: leaf.partition).map { sumBeforeGap &- $0.leaf(leaf.leaf) }
+        }
+        return self.corruptLeaves.offer(digest.rawValue, for: name, in: leaf, deficit: deficit, self.forest.salt)
     }
 
     /// Records that all objects of a partition have been removed.
@@ -208,7 +213,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
             if entry.isLive { living.append(entry.name) }
         }
         let isSurvey = self.surveyed.contains(scan.partition)
-        let kept = self.noteCorrupt(corrupt, in: scan, leaves: leaves, objects, host)
+        let kept = self.noteCorrupt(corrupt, in: scan, leaves: leaves, objects)
         let corrected = self.take(scan, leaves: leaves, objects, living: living, keeping: kept, at: host.now.instant)
         if !isSurvey { host.counters.leavesCorrected += UInt64(corrected.count) }
         host.noteScanned(page.entries, in: scan.partition, leaves: leaves, corrected: corrected)
@@ -224,8 +229,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
 
     /// Records the corrupt records of the scanned leaves. Returns the leaves whose sums still include them.
     private func noteCorrupt(
-        _ corrupt: [Int: [ObjectName]], in scan: TreeScan, leaves: Range<Int>, _ objects: [ScannedObject],
-        _ host: borrowing Host
+        _ corrupt: [Int: [ObjectName]], in scan: TreeScan, leaves: Range<Int>, _ objects: [ScannedObject]
     ) -> LeafSet {
         var kept = LeafSet()
         guard !corrupt.isEmpty || !self.corruptLeaves.isEmpty else { return kept }
@@ -233,15 +237,13 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         for leaf in leaves {
             let names = corrupt[leaf] ?? []
             var lostSum: UInt64?
-            // A gap has its own record of the earlier sum.
-            if let tree, let name = names.first, self.wrong[scan.partition]?.contains(leaf) != true,
-                !host.isInGap(name.token)
-            {
+            if let tree, !names.isEmpty, self.wrong[scan.partition]?.contains(leaf) != true {
                 lostSum = objects.filter {
                     $0.digest != CorruptLeaves.placeholder && self.shape.leaf(of: $0.token) == leaf
                 }
                 .reduce(tree.leaf(leaf)) { $0 &- self.forest.salt.element($1.token, digest: $1.digest) }
             }
+            if lostSum == CorruptLeaves.placeholderSum(of: names, self.forest.salt) { lostSum = nil }
             if lostSum ?? 0 != 0 { kept.insert(leaf) }
             self.corruptLeaves.note(names, in: LeafID(partition: scan.partition, leaf: leaf), sum: lostSum)
         }

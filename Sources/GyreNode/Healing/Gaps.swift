@@ -81,6 +81,9 @@ final class Gaps<Host: GapHost & ~Copyable> {
     func isBlocked(_ partition: Int) -> Bool { self.partitions[partition]?.failures ?? 0 >= Self.failuresMax }
     var partitionsWithGaps: [Int] { self.partitions.keys.sorted() }
 
+    /// The sum that an open leaf had before its loss; nil if that is unknown.
+    func earlierSum(of leaf: LeafID) -> UInt64? { self.partitions[leaf.partition]?.sums[leaf.leaf] }
+
     /// Whether this node has tried in vain to fill the leaf, and all other owners lack it too.
     func isLostEverywhere(leaf: Int, of partition: Int) -> Bool {
         self.isBlocked(partition) && self.partitions[partition]?.lost.contains(leaf) ?? false

@@ -114,8 +114,10 @@ extension Node {
     private mutating func finish(_ heal: HealOperation) {
         guard !heal.merged.isEmpty || heal.acceptsLoss else { return }
         if heal.needsProof {
+            let digest = RecordDigest(of: heal.merged.encoded, name: heal.name)
+            let earlierSum = self.gaps.earlierSum(of: self.trees.leaf(of: heal.name.token))
             guard !heal.merged.isEmpty, !self.transactions.missedCommits.contains(heal.name),
-                self.trees.proves(RecordDigest(of: heal.merged.encoded, name: heal.name), of: heal.name)
+                self.trees.proves(digest, of: heal.name, sumBeforeGap: earlierSum)
             else { return }
         }
         // The feed has no entry for a value that is given up.

@@ -102,6 +102,21 @@ def test_damage_heals_from_one_node_while_the_third_is_down(cluster, damage):
     assert "damaged" in first.log(since_start=True) or "corrupt" in first.log(since_start=True)
 
 
+def test_a_corrupt_record_in_a_gap_heals_from_the_only_intact_copy(cluster):
+    nodes, values = start_with_all_kinds_of_files(cluster)
+    # These values are newer than the table, and some of them lie in the range of its damaged block.
+    newer = store(nodes, {key: value for key, value in large_values(60).items() if key not in values})
+    values |= newer
+    nodes.stop()
+    for node in nodes[:2]:
+        corrupt_large_values(node, newer)
+        table, offset, _ = list(object_blocks(node))[2]
+        flip_bit(table, offset + 20)
+    nodes.start()
+    until(lambda: not wrong_replies(nodes[2].client(), values), "all keys are served", 30, interval=0.2)
+    nodes.wait_until_healthy()
+
+
 def make_unreadable(cluster, node, file, offset):
     link = cluster.directory / "unreadable"
     link.hardlink_to(file)
