@@ -39,6 +39,8 @@ extension Node {
         let tag = reply.tag.rawValue
         if reply.outcome.hasWritten {
             self.monitor.diskMovedAt = self.now.instant
+            // A write that waits for the local disk finds this node silent, and no message of its own ends that.
+            self.peers.quiet.forget(self.me)
             if tag != self.regions.keeping, tag != self.authors.leases.tag { self.dots.hasWritten = true }
         }
         if reply.outcome.hasStoredObject { self.identity.hasStoredObjects = true }
