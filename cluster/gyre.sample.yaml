@@ -175,8 +175,8 @@ cluster: gyre
 # Longest absence from a running cluster after which this node may still rejoin with its data, or off for no limit.
 # away-max: 30d
 
-# If this node starts with an empty data directory and the name of a dead node, it replaces that node once that node
-# has been down for this long. Use off to disable.
+# If this node is waiting to join while another one is down, it replaces that node once that node has been down for
+# this long. Use off to disable.
 # replace-after: 10m
 
 # --- Logging and tracing

@@ -55,8 +55,8 @@ package struct NodeOptions: Sendable {
     package var leaseBlock: UInt64 = 1 << 17
     /// The minimum time before a slow read is hedged, that is, sent to an additional replica.
     package var hedgeDelayLeast = TimeSpan.milliseconds(10)
-    /// How long a member must be dead before a node that has the same name and owns no partitions replaces it. Nil
-    /// disables automatic replacement.
+    /// How long a member must be dead before a node that is waiting to join replaces it. Nil disables automatic
+    /// replacement.
     package var replaceAfter: TimeSpan? = .seconds(600)
     /// The number of finished writes remembered for deduplication. Writes that ended within twice `resendMost` are
     /// remembered even above this limit.

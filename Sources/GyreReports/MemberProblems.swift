@@ -46,11 +46,34 @@ struct MemberProblems {
                 return nil
             }
             let late = self.rows.filter(self.isLostOwner).map(\.record.name)
-            return late.isEmpty
-                ? "\(name) is joining" : "\(name) is joining and is waiting for \(late.joined(separator: ", "))"
+            guard !late.isEmpty else { return "\(name) is joining" }
+            return "\(name) is joining and is waiting for \(late.joined(separator: ", "))"
+                + (self.prospect(of: row, replacing: late[0]).map { "; \($0)" } ?? "")
         default:
             // Peers relay no requests to a node with a stalled disk. That node is reported separately.
             return row.report == nil && row.healthFault != .stalledDisk ? self.silent(row) : nil
+        }
+    }
+
+    /// Says when the waiting node of `row` will replace the dead node `old`, or why it will not.
+    private func prospect(of row: StatusSummary.Row, replacing old: String) -> String? {
+        guard let report = row.report, let obstacle = TakeoverObstacle(report) else { return nil }
+        let refusal = "it does not replace \(old), because"
+        switch obstacle {
+        case .disabled: return "\(refusal) it runs with --replace-after off"
+        case .severalOwnersDown: return "it replaces no node, because more than one is down or unreachable"
+        case .otherZone: return "\(refusal) they are in different zones"
+        case .diskSpace: return "\(refusal) the data would not fit on its disk"
+        case .ringChange: return "\(refusal) a ring change is in progress"
+        case .noMajority: return "\(refusal) the remaining nodes are not a majority"
+        case .singleCopies:
+            return "\(refusal) \(old) may have the only copy of a write: a bucket or node has W=1, or a node has not "
+                + "been upgraded"
+        case .incompleteOwner: return "\(refusal) another node is rebuilding its data or is damaged"
+        case .otherCandidate: return "\(refusal) another new node has precedence"
+        case .delay:
+            let seconds = (report.counter(TakeoverObstacle.delayCounter) ?? 0) / 1_000
+            return "it will replace \(old) in \(ageText(seconds: seconds)), unless \(old) returns"
         }
     }
 
@@ -101,7 +124,10 @@ struct MemberProblems {
         }
         let first = left < self.replicas ? "start another node and then " : ""
         let removal = "\(first)run 'gyre remove \(argument)'"
-        guard !othersDown.isEmpty else { return "\(node) is down: start it, or if it is permanently lost, \(removal)" }
+        guard !othersDown.isEmpty else {
+            let remedy = left < self.replicas ? "add a node to replace it" : removal
+            return "\(node) is down: start it, or if it is permanently lost, \(remedy)"
+        }
         return "\(node) is down: start it, or if it is permanently lost, start a new node with --hold and run "
             + "'gyre replace \(argument) --with NEW', which copies its data even while another node is down. "
             + "Otherwise, \(removal)"

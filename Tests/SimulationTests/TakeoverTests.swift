@@ -16,6 +16,15 @@ import Testing
         #expect(violation?.invariant == "INV 35", "\(String(describing: violation))")
     }
 
+    /// The new nodes must end up as owners without an operator.
+    @Test(arguments: TestSize.choose(short: [0, 2_400], long: Array(stride(from: Int64(0), through: 2_400, by: 40))))
+    func waitingNodesTakeOverByThemselves(delay: Int64) throws {
+        let trial = try TakeoverTrial(seed: UInt64(delay + 1), spareCount: 2, isAutomatic: true)
+        let crashes = delay % 200 != 0
+        let isKept = try trial.returnOldNode(afterMilliseconds: delay, crashes: crashes)
+        if delay == 0 || delay == 2_400 { #expect(isKept == (delay == 0)) }
+    }
+
     /// A takeover of these few keys lasts less than two seconds.
     @Test(arguments: [1, 2], [false, true])
     func theOldNodeReturnsAtAnyMoment(spares: Int, crashes: Bool) throws {

@@ -199,7 +199,7 @@ struct RingChangeState {
     var endAt: Instant?
     /// The ring version that each peer has last reported as in force on its current connection.
     var versions: [NodeID: UInt64] = [:]
-    /// The state for replacing a dead node that has the same name as this node.
+    /// The state for replacing a dead node.
     var takeover = Takeover()
     /// The progress of this node's takeover; nil if it has none.
     var completion: TakeoverCompletion?

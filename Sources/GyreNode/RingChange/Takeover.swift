@@ -4,65 +4,13 @@ import GyreMessages
 import GyreRing
 import GyreStorage
 
-/// What a node without partitions knows about a dead owner that has the same name.
-struct Takeover {
-    /// The tag of the status requests to the other owners. No operation uses this tag.
-    static let tag: UInt64 = 0
-    /// How often the other owners are asked. `lookInterval` is how often the conditions for a takeover are checked.
-    private static let askInterval = TimeSpan.seconds(5)
-    private static let lookInterval = TimeSpan.milliseconds(200)
-
-    /// The dead node.
-    private var old: NodeID?
-    /// Since when each other owner has considered that node dead, by the local clock.
-    private var deadSince: [NodeID: Instant] = [:]
-    private var lookAt = Instant.start
-    private var askAt = Instant.start
-
-    /// Whether a check is due. If so, the next one is scheduled.
-    mutating func isDue(at now: Instant) -> Bool {
-        guard now >= self.lookAt else { return false }
-        self.lookAt = now.advanced(by: Self.lookInterval)
-        return true
-    }
-
-    /// Whether it is time to ask the other owners about `old`. Reports about a different node are discarded.
-    mutating func mustAsk(about old: NodeID?, at now: Instant) -> Bool {
-        if old != self.old { self = Takeover(old: old, lookAt: self.lookAt) }
-        guard old != nil, now >= self.askAt else { return false }
-        self.askAt = now.advanced(by: Self.askInterval)
-        return true
-    }
-
-    /// Records how long the owner `node` has considered the old node dead. `span` is nil if it does not.
-    mutating func note(_ span: TimeSpan?, from node: NodeID, at now: Instant) {
-        self.deadSince[node] = span.map { now.advanced(by: -$0) }
-    }
-
-    /// Whether all `owners` have considered the old node dead for at least `span`.
-    func isDead(for span: TimeSpan, by owners: [NodeID], at now: Instant) -> Bool {
-        owners.allSatisfy { owner in self.deadSince[owner].map { now.since($0) >= span } ?? false }
-    }
-
-    init() {}
-
-    private init(old: NodeID?, lookAt: Instant) {
-        self.old = old
-        self.lookAt = lookAt
-    }
-}
-
 /// Replacement of a dead node by an empty node, without a ring change (docs/internals/takeovers.md).
 ///
 /// The new node takes the ring position of the old one, as if only the store had been lost. It does so at an operator's
-/// request, or by itself if it has the same name and the old node has been dead for long enough. If the old node
+/// request, or by itself if the old node has been dead for long enough. If the old node
 /// returns before the takeover is complete, it keeps its position.
 extension Node {
-    /// The prefix of the status counter for the milliseconds that a member has been dead. The node ID follows the
-    /// prefix.
-    private static let deadCounter = StatusReport.deadMilliseconds
-
-    /// Takes the position of a dead node with this node's name, or gives it back if that node returns.
+    /// Takes the position of a dead node, or gives it back if that node returns.
     mutating func continueTakeover() {
         guard self.ringChange.takeover.isDue(at: self.now.instant) else { return }
         self.storeTakeovers()
@@ -72,16 +20,7 @@ extension Node {
             if self.repairs.mustRebuild, self.isReachable(old) { self.giveBackPlace() }
             return
         }
-        let old = self.deadNamesake
-        let others = self.baseOwners.map(\.node).filter { $0 != old && self.isReachable($0) }
-        if self.ringChange.takeover.mustAsk(about: old, at: self.now.instant) { self.askForStatus(others) }
-        guard let old, let span = self.options.replaceAfter,
-            self.membership.deadTime(of: old, at: self.now.instant) ?? .zero >= span
-                || self.ringChange.takeover.isDead(for: span, by: others, at: self.now.instant)
-        else { return }
-        // Do not replace a node that has the only copy of a partition, because the takeover would lose those keys.
-        guard self.lastCopies(of: old) == nil else { return }
-        self.takeOver(old, as: .automatic)
+        self.takeOverIfDue()
     }
 
     /// Requests the status of those `nodes` that are reachable. `noteDead` receives the replies.
@@ -143,7 +82,7 @@ extension Node {
     }
 
     /// Whether this node is in no ring, and can rebuild partitions.
-    private var isFreeToTakeOver: Bool {
+    var isFreeToTakeOver: Bool {
         self.isFormed && self.membership.me.state == .normal && self.options.trees.isOn && !self.draining
             && !self.ringChange.staged.participants.contains(self.me)
     }
@@ -151,20 +90,6 @@ extension Node {
     var reachesMostOwners: Bool {
         let owners = self.baseOwners
         return RingOptions.allowsTakeover(reachable: owners.count { self.isReachable($0.node) }, of: owners.count)
-    }
-
-    /// The dead owner with this node's name, if this node may take its position.
-    ///
-    /// This node must own nothing, and must not be on hold or waiting for another position.
-    private var deadNamesake: NodeID? {
-        let me = self.membership.me
-        guard !me.isHeld, me.placeTaken == nil, self.isFreeToTakeOver else { return nil }
-        let owners = self.baseOwners.map(\.node)
-        let namesakes = owners.filter { self.membership.record(of: $0)?.name == me.name }
-        guard !owners.contains(self.me), namesakes.count == 1, let old = namesakes.first,
-            self.membership.record(of: old)?.liveness == .dead, !self.ringChange.isBanned(old)
-        else { return nil }
-        return self.reachesMostOwners ? old : nil
     }
 
     /// Why this node does not count as a replica, for a readiness probe; nil if it does, or is simply joining.
@@ -197,10 +122,7 @@ extension Node {
     mutating func noteDead(_ response: ClientResponse, from node: NodeID) {
         guard case .status(let report) = response else { return }
         self.noteConfirmation(in: report, from: node)
-        guard let old = self.deadNamesake else { return }
-        let counter = report.counters.first { $0.name == Self.deadCounter + old.description }
-        let span = counter.map { TimeSpan.milliseconds(Int64(clamping: min($0.value, 1 << 40))) }
-        self.ringChange.takeover.note(span, from: node, at: self.now.instant)
+        self.ringChange.takeover.note(report, from: node, at: self.now.instant)
     }
 
     /// The status counters for how long this node has considered each dead member dead.
@@ -210,7 +132,7 @@ extension Node {
             else {
                 return nil
             }
-            return (Self.deadCounter + record.node.description, UInt64(max(0, span.wholeMilliseconds)))
+            return (StatusReport.deadMilliseconds + record.node.description, UInt64(max(0, span.wholeMilliseconds)))
         }
     }
 }

@@ -86,7 +86,7 @@ extension Node {
         }
         counters += self.transactionFigures + self.transferPace.counters + self.longContextCounters
         counters += self.timeCounters + self.handoff.statusCounters + self.shortfallCounters
-        counters += self.takeoverConfirmations
+        counters += self.takeoverConfirmations + self.obstacleCounters
         if diskFigures == nil { counters.append(StatusReport.Counter(name: StatusReport.figuresMissing, value: 1)) }
         if figures.isDamaged { counters.append(StatusReport.Counter(name: StatusReport.storeDamaged, value: 1)) }
         let quorumNodes = max(self.quorum.reads, self.quorum.writes)

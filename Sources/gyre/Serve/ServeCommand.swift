@@ -114,8 +114,8 @@ struct ServeCommand: AsyncParsableCommand {
     var awayMax: String?
     @Option(
         help: """
-            If this node starts with an empty data directory and the name of a node that is down, replace that node \
-            once it has been down for this long. Use off to disable. Default: 10m.
+            If this node is waiting to join while another one is down, replace that node once it has been down for \
+            this long. Use off to disable. Default: 10m.
             """
     )
     var replaceAfter: String?

@@ -119,6 +119,8 @@ struct SimulationPlan: Sendable {
     var leaseBlock: UInt64 = 64
     /// Whether the nodes use the server's default limits and intervals instead of those in this plan.
     var usesServerDefaults = false
+    /// Overrides `NodeOptions.replaceAfter`.
+    var replaceAfter: TimeSpan?
     /// Whether pub/sub messages between nodes arrive in the order in which they were sent, as they do over TCP.
     var keepsPublishOrder = false
 

@@ -2,6 +2,7 @@
 
 import json
 
+import pytest
 from harness import is_error, until
 
 KEYS = [f"key:{number}" for number in range(100)]
@@ -63,3 +64,72 @@ def test_no_strict_write_is_lost_when_the_old_node_returns_during_the_rebuild(cl
     # Only the stopped nodes have the write, so it must not have been acknowledged.
     assert read(old, key) == "old"
     assert is_error(reply)
+
+
+def waits(node, reason):
+    until(lambda: any(f"{node.name} is joining" in text and reason in text for text in node.json("status")["problems"]), reason)
+    assert not replaced_id(node)
+
+
+def contents(directory):
+    return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
+
+
+def test_two_new_nodes_replace_a_dead_one(cluster):
+    nodes = start(cluster, 3, replace_after="1s")
+    dead = nodes[2]
+    stop(nodes, dead)
+    store = contents(dead.data / "store")
+    assert nodes[0].client()("DEL", KEYS[0]) == 1
+    new = [nodes.add(wait=False) for _ in range(2)]
+    nodes.wait_until_healthy()
+    assert sum(bool(replaced_id(node)) for node in new) == 1
+    assert members(nodes[0])[dead.name]["state"] == "removed"
+
+    def stored():
+        rows = [row for row in members(nodes[0]).values() if row["keys"] is not None]
+        return sum(row["keys"] for row in rows), sum(row["counters"]["storage_tombstones"] for row in rows)
+
+    until(lambda: stored() == (3 * len(KEYS[1:]), 0), "each key has three replicas, and the tombstones are gone")
+    assert [read(new[0], key) for key in KEYS[:3]] == [None, "old", "old"]
+    assert contents(dead.data / "store") == store
+
+
+def test_nothing_is_replaced_while_two_nodes_are_down(cluster):
+    nodes = start(cluster, 5, replace_after="1ms")
+    stop(nodes, nodes[3], nodes[4])
+    new = nodes.add(wait=False)
+    waits(new, "more than one is down")
+
+
+def test_a_node_that_may_have_the_only_copy_of_a_write_is_not_replaced(cluster):
+    nodes = cluster(3, partitions=16, replace_after="1ms", start=False)
+    alone = nodes[2]
+    alone.configure(writes=1)
+    nodes.start()
+    nodes.stop()
+    alone.start()
+    until(lambda: alone.gyre("put", "cart", "apples", "--blind", code=None).code == 0, "the node accepts a write alone")
+    alone.stop()
+    for node in nodes[:2]:
+        node.start()
+    new = nodes.add(wait=False)
+    waits(new, "n3 may have the only copy of a write")
+    alone.start()
+    nodes.wait_until_healthy()
+    until(lambda: new.gyre("get", "cart", "--raw", "--r=all", code=None).stdout == "apples", "the write is kept")
+
+
+@pytest.mark.parametrize(
+    ("count", "options", "reason"),
+    [
+        (3, {}, "it will replace n3 in"),
+        (3, {"replace_after": "off"}, "--replace-after off"),
+        (3, {"replace_after": "1ms", "zone": "b"}, "different zones"),
+        (2, {"replace_after": "1ms"}, "not a majority"),
+    ],
+)
+def test_status_says_why_a_new_node_waits(cluster, count, options, reason):
+    nodes = cluster(count, partitions=16, replicas=count)
+    stop(nodes, nodes[-1])
+    waits(nodes.add(wait=False, **options), reason)

@@ -240,7 +240,9 @@ final class IdentityWorld {
         if let old = machine.replaces {
             labels.append(MemberLabel(name: MemberRecord.replacesLabel, value: old.description))
         }
-        var record = MemberRecord(node: machine.id, name: setup.name, address: setup.address, labels: labels)
+        // Each name has its own zone, so that a node replaces only a dead node with its name. All others return.
+        var record = MemberRecord(
+            node: machine.id, name: setup.name, address: setup.address, zone: setup.name, labels: labels)
         record.note(format: .current, disk: machine.diskFormat)
         var recovered = machine.disk.recovered
         if self.options.plantedBug == .giveUpIDDespiteData { recovered.holdsObjects = false }

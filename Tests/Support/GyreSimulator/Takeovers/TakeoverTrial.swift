@@ -15,13 +15,15 @@ package final class TakeoverTrial {
     /// The machines that were started to take over.
     private(set) var spares: [Int] = []
 
-    /// Starts the owners, and `spareCount` nodes that are on hold.
-    package init(seed: UInt64, spareCount: Int = 1) throws {
+    /// Starts the owners and `spareCount` other nodes. These are on hold, or with `isAutomatic`, start only when the old
+    /// node is dead, and take over by themselves.
+    package init(seed: UInt64, spareCount: Int = 1, isAutomatic: Bool = false) throws {
         let strict = StrictPlan(
             groups: [self.keys, [StrictKey(text: "counter", kind: .counter)]], clientCount: 3, strikeOdds: 1,
             interruptionOdds: 1, outlastsLeases: false, requestTimeout: .seconds(3), startsSloppy: false)
         var plan = SimulationPlan(nodeCount: 4)
         plan.spareCount = spareCount
+        plan.replaceAfter = isAutomatic ? .seconds(2) : nil
         plan.strict = strict
         plan.speaksRedis = true
         plan.isStrictRedis = true
@@ -37,7 +39,8 @@ package final class TakeoverTrial {
         self.world.strictClients = self.clients
         try self.world.boot()
         try self.world.awaitStrictness()
-        for _ in 0..<spareCount { self.spares += try self.world.join(isHeld: true).map { [$0.index] } ?? [] }
+        self.spares = Array(plan.nodeCount..<plan.machineCount)
+        for _ in self.spares where !isAutomatic { try self.world.join(isHeld: true) }
         try self.pass(SimWorld.lockDelay)
         self.assignRoles()
     }
@@ -106,6 +109,8 @@ package final class TakeoverTrial {
 
     func killOldNode() throws(Violation) {
         try self.world.stop(self.roles.old, losingPower: false)
+        // This starts the spare nodes that take over by themselves.
+        while try self.world.join() != nil {}
         try self.wait(until: "the old node is dead") {
             self.spares.allSatisfy { self.record(of: self.roles.old, at: $0)?.liveness == .dead }
         }
@@ -113,7 +118,9 @@ package final class TakeoverTrial {
 
     func beginTakeover() throws(Violation) {
         let old = self.id(self.roles.old)
-        for index in self.spares { self.world.submit(.once(index, .takeOver(self.id(index), of: old)), after: .zero) }
+        for index in self.spares where self.world.nodes[index].isHeld {
+            self.world.submit(.once(index, .takeOver(self.id(index), of: old)), after: .zero)
+        }
         try self.wait(until: "the takeover has begun") { self.spares.contains { self.world.nodes[$0].replaces == old } }
     }
 
@@ -132,7 +139,7 @@ package final class TakeoverTrial {
             try self.world.loseDisk(of: self.roles.old)
             self.world.nodes[self.roles.old].role = .gone
         }
-        for index in self.spares { self.world.submit(.admit(index)) }
+        for index in self.spares where self.world.nodes[index].isHeld { self.world.submit(.admit(index)) }
         // This allows the time that ring changes need.
         self.world.plan.faults = [.membership]
         try self.world.converge()

@@ -9,6 +9,7 @@ extension SimulationPlan {
         var options = NodeOptions(quorum: quorum, cluster: "simulated")
         // A run covers available mode only if it has nodes that can be fallbacks.
         if !self.isStrictRedis, self.nodeCount > quorum.replicas { options.isRedisStrict = false }
+        options.replaceAfter = self.replaceAfter ?? options.replaceAfter
         guard !self.usesServerDefaults else { return options }
         options.refusesWeakWrites = self.refusesWeakWrites
         options.partitionCount = self.partitionCount

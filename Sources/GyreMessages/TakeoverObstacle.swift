@@ -1,0 +1,36 @@
+/// Why a node that is waiting to join does not take over from a dead owner with another name yet.
+///
+/// The raw values are sent in status reports. Never renumber them.
+package enum TakeoverObstacle: UInt64, Hashable, Sendable {
+    /// The node runs with `--replace-after off`.
+    case disabled = 1
+    /// A second owner is down, unreachable or removed.
+    case severalOwnersDown = 2
+    /// The dead node is in another zone.
+    case otherZone = 3
+    /// The data of the dead node does not fit on the node's disk.
+    case diskSpace = 4
+    /// A ring change is in progress.
+    case ringChange = 5
+    /// The other owners are not a majority.
+    case noMajority = 6
+    /// The dead node may be the only one that has an acknowledged write.
+    case singleCopies = 7
+    /// Another owner is rebuilding its data, or is damaged.
+    case incompleteOwner = 8
+    /// Another waiting node has precedence.
+    case otherCandidate = 9
+    /// Not all owners have considered the node dead for `--replace-after`.
+    case delay = 10
+
+    /// The status counter whose value is the obstacle.
+    package static let counter = "takeover_obstacle"
+    /// The status counter for the rest of the delay.
+    package static let delayCounter = "takeover_delay_milliseconds"
+
+    /// The obstacle that a node reports; nil if it is not waiting beside a dead owner.
+    package init?(_ report: StatusReport) {
+        guard let counter = report.counters.first(where: { $0.name == Self.counter }) else { return nil }
+        self.init(rawValue: counter.value)
+    }
+}
