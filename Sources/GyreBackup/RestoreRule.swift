@@ -71,17 +71,11 @@ extension Siblings {
     /// The versions that a restore writes for this record, in order. The latest comes last, so that an interrupted
     /// restore does not look complete in a bucket that shows only the latest version.
     ///
-    /// A put carries neither the increments of a counter nor the causal context of a deleted sibling. The latest
-    /// version is therefore written as readers saw it, including the effects of the other versions.
+    /// A put carries neither the increments of a counter nor the causal context of a deleted sibling. Each
+    /// version is therefore written as readers saw it.
     func versionsToRestore(at now: WallTime, showsOne: Bool) -> [Version] {
-        if showsOne { return self.merged(at: now).withoutJournals().versions.map(\.anew) }
-        guard let latest = self.showingLatest(at: now).withoutJournals().versions.first else { return [] }
-        guard self.versions.count > 1 else { return [latest] }
-        let others = self.hidingExpired(at: now).withoutJournals().versions.filter { other in
-            (other.time, other.dot) < (latest.time, latest.dot)
-                && (other.collectionKind == nil || other.collectionKind != latest.collectionKind)
-        }
-        return others.sorted { ($0.time, $0.dot) < ($1.time, $1.dot) } + [latest]
+        let shown = showsOne ? self.merged(at: now) : self.kept(at: now)
+        return shown.withoutJournals().versions.map(\.anew).sorted { ($0.time, $0.dot) < ($1.time, $1.dot) }
     }
 }
 

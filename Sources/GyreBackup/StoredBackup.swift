@@ -113,7 +113,7 @@ package struct StoredBackup: Sendable {
             self.scan(partitions: self.partitions(of: selection), at: began) { selection.has($0) })
         while let entry = try records.next() {
             let kept = try entry.restorableSiblings()
-            let shown = self.showsOne(in: entry.name.bucket) ? kept.merged(at: began) : kept.hidingExpired(at: began)
+            let shown = self.showsOne(in: entry.name.bucket) ? kept.merged(at: began) : kept.kept(at: began)
             if !shown.versions.isEmpty { try body(entry.name, shown.withoutJournals()) }
         }
     }

@@ -197,8 +197,7 @@ package struct Counter: Hashable, Sendable {
 
     private static let addingOne = VersionMetadata.none.with([(.addition, ByteBuffer(integer: 1 as Int64))])
 
-    /// The metadata of a put that deletes a counter. The seen increments are remembered for as long as expired values
-    /// are kept, so that concurrent increments can be distinguished from deleted ones.
+    /// The metadata of a put that deletes its key, and leaves a delete marker.
     package static let ending = VersionMetadata.none.with([(.end, ByteBuffer())])
     /// The metadata of a put that deletes a collection of this kind. The put's value must have seen all deleted
     /// members.
@@ -206,7 +205,8 @@ package struct Counter: Hashable, Sendable {
         kind.metadata.with([(.end, ByteBuffer())])
     }
 
-    /// Adds the tally that the writer read from `record` at `now` to the metadata of its put.
+    /// Adds the tally that the writer read from `record` at `now` to the metadata of its put. This and `version` serve
+    /// buckets with `conflicts=siblings` until the cluster has adopted the current format.
     ///
     /// The put supersedes every version that was read. Its coordinator may lack some of those versions, so it cannot
     /// compute the tally from its local record.
@@ -292,22 +292,6 @@ package struct Counter: Hashable, Sendable {
                 $0 == Self.number(version.value) ? version.value : ByteBuffer(string: String($0))
             }
                 ?? siblings.showingLatest().versions.first?.withoutStringJournal?.value ?? version.value)
-    }
-
-    /// Returns `latest` with its value replaced by the counter sum of all `versions`, or unchanged if none is a
-    /// counter.
-    static func joined(_ latest: Version, with versions: [Version]) -> Version {
-        guard versions.contains(where: { $0.isCounter }) else { return latest }
-        var counter = Counter()
-        for version in versions { counter.join(Counter(version)) }
-        guard let value = counter.value else {
-            // The latest put is not an integer, so the increments do not apply.
-            return versions.first { $0.dot == counter.base?.dot } ?? latest
-        }
-        return Version(
-            dot: latest.dot, time: latest.time, expiry: latest.expiry,
-            metadata: latest.metadata.with([(.tally, counter.encoded), (.summed, ByteBuffer())]),
-            value: ByteBuffer(string: String(value)))
     }
 
     // MARK: - Bytes

@@ -105,29 +105,14 @@ package struct Siblings: Hashable, Sendable {
         return copy
     }
 
-    /// Reduces the siblings to one value, for buckets to which `Heads` does not apply.
+    /// Reduces the siblings that a read has returned to one value, or to none if they cancel each other out.
     ///
-    /// The version with the latest hybrid time wins, and the greater dot breaks a tie. Counters are summed and
-    /// collections are joined. The result keeps the whole context, so the reader's next put supersedes all siblings.
-    package func showingLatest() -> Siblings { self.showingLatest(of: self.versions) }
-
-    /// Like `showingLatest()`, but ignores the versions that have expired at `wall`.
-    package func showingLatest(at wall: WallTime) -> Siblings {
-        self.showingLatest(of: self.versions.filter { !$0.isExpired(at: wall) })
-    }
-
-    private func showingLatest(of living: [Version]) -> Siblings {
-        guard self.versions.count > 1 || living.isEmpty else { return self }
-        var copy = self
-        // Expired versions take part in the join, because they record which increments were deleted.
-        copy.versions =
-            living.max { ($0.time, $0.dot) < ($1.time, $1.dot) }.map { latest in
-                latest.collectionKind == nil
-                    ? [Counter.joined(latest, with: self.versions)]
-                    : [Collection.joined(latest, with: self.versions, living: living)]
-            } ?? []
-        copy.ballots.retain(copy.versions)
-        return copy
+    /// Among plain values, the latest hybrid time wins, and the greater dot breaks a tie. The result keeps the whole
+    /// context, so the reader's next put supersedes all siblings.
+    package func showingLatest() -> Siblings {
+        guard self.versions.count > 1, let latest = self.versions.max(by: { ($0.time, $0.dot) < ($1.time, $1.dot) })
+        else { return self }
+        return self.followsRules ? self.merged(at: .ended) : self.with(versions: [latest])
     }
 
     /// A copy with empty values. The context, dots, timestamps and metadata are kept.
@@ -151,20 +136,20 @@ package struct Siblings: Hashable, Sendable {
     /// The context to return to the writer of `dot` when the response contains no values.
     ///
     /// The whole context would cover siblings that the writer has never seen, and its next put would silently remove
-    /// them. This context covers no current version except `dot`, and always covers the context that the writer gave.
+    /// them. This context covers no current value except `dot`, and always covers the context that the writer gave.
     ///
     /// It omits `dot` too if the same coordinator issued an older sibling, because one entry cannot cover the later dot
     /// without the earlier one. The writer's next put then leaves an extra sibling, which loses no data.
     package func contextAfterPut(of dot: Dot) -> VersionVector {
         var result = self.context
-        for version in self.versions where version.dot != dot { result.lower(below: version.dot) }
+        for version in self.versions where version.dot != dot && !version.isEnded { result.lower(below: version.dot) }
         return result
     }
 
     /// The context to return after a delete. It excludes the remaining siblings, which the writer has never seen.
     package func contextAfterDelete() -> VersionVector {
         var result = self.context
-        for version in self.versions { result.lower(below: version.dot) }
+        for version in self.versions where !version.isEnded { result.lower(below: version.dot) }
         return result
     }
 

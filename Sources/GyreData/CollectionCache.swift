@@ -271,7 +271,7 @@ final class CollectionCache {
         for keys: [KeyState], _ id: RequestID, mayAppend: Bool = true, hasIntent: Bool = true,
         then: @escaping (Result<[WriteRequest], KeyError>) -> Void
     ) {
-        let rules = SmallArray(keys.indices.lazy.map { hasIntent && self.store.mergesByRules(keys[$0].name) })
+        let rules = SmallArray(keys.indices.lazy.map { hasIntent && self.followsRules(keys[$0]) })
         let removalTime = self.store.removalTime.milliseconds
         let isLinked = self.store.isLinked
         @Sendable func encode(upTo most: Int) -> Result<[WriteRequest], KeyError> {
@@ -299,6 +299,10 @@ final class CollectionCache {
         } else {
             finish(quick)
         }
+    }
+
+    private func followsRules(_ key: borrowing KeyState) -> Bool {
+        self.store.showsOne(key.name) || key.isCounterOrCollection && self.store.hasAdoptedCurrent
     }
 
     /// Writes a single key outside of a transaction. `then` receives the error, or nil on success.

@@ -77,7 +77,7 @@ extension Execution {
         guard !lists.isEmpty else { return false }
         if !self.maySeal {
             self.end(.key(.needsOwners))
-        } else if !lists.allSatisfy({ store.mergesByRules($0.name) }) || !store.commitsAtomically(self.names) {
+        } else if !lists.allSatisfy({ store.showsOne($0.name) }) || !store.commitsAtomically(self.names) {
             self.giveUpSealing()
         } else if case .atomic = self.way {
             self.prepare(lists[...], then: commit)

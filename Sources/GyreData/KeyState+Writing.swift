@@ -14,6 +14,11 @@ extension KeyState {
     var needsWrite: Bool { self.isChanged && (self.exists || self.stored != nil || self.isTouched) }
     private var buildsOnStored: Bool { self.stamp != nil && !self.isOverwritten && !self.isReplaced }
     var wasCollection: Bool { self.stored?.version.collectionKind != nil }
+    /// Whether the value that was read or the one to be written merges with its siblings in every bucket.
+    var isCounterOrCollection: Bool {
+        if case .sum = self.edit { return true }
+        return self.kind != nil || self.stored?.version.isPlain == false
+    }
     var wasJournal: Bool { self.stored?.journal != nil || self.stored?.stringJournal != nil }
     var journal: CollectionJournal? { self.stored?.journal }
     var cachedJournal: CachedJournal? {
@@ -39,8 +44,8 @@ extension KeyState {
 
     /// Returns the write that stores the changes, or nil if there are none.
     ///
-    /// If `mayAppend` is false, a journal is rewritten in full. Set `byRules` only within a node for which
-    /// `Store.mergesByRules` is true. A full rewrite above `wholeBytesMax` throws `deferred`. Expired hash fields are
+    /// If `mayAppend` is false, a journal is rewritten in full. Set `byRules` only within a node, and only for
+    /// a key that follows the merge rules. A full rewrite above `wholeBytesMax` throws `deferred`. Expired hash fields are
     /// removed only if they have also expired by `removalTime`.
     package func request(
         _ id: RequestID, writes: QuorumSize = .standard, primaryWrites: QuorumSize = .standard, mayAppend: Bool = false,
@@ -135,7 +140,7 @@ extension KeyState {
         intent.set(.replays)
     }
 
-    /// Builds the delete for a key for which `Store.mergesByRules` is false. It removes exactly what was read, so
+    /// Builds the delete for a key that is not written by the merge rules. It removes exactly what was read, so
     /// concurrent writes and concurrently added members survive.
     private func removal(of found: Version, from put: PutRequest) -> ClientRequest {
         var put = put

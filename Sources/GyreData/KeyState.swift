@@ -134,11 +134,14 @@ package struct KeyState: Sendable {
         switch response {
         case .notFound(let context): (self.context, self.stored) = (context, nil)
         case .found(let record):
-            guard let siblings = try? Siblings(encoded: record), let latest = siblings.showingLatest().versions.first
-            else { throw .corrupt }
+            guard let siblings = try? Siblings(encoded: record) else { throw .corrupt }
+            self.context = siblings.context
+            guard let latest = siblings.showingLatest().versions.first else {
+                self.stored = nil
+                return
+            }
             self.kind = latest.collectionKind
             let stored = Stored(latest, of: siblings.versions, isHead || latest.journal == nil ? nil : journal(latest))
-            self.context = siblings.context
             self.stored = stored
             if let journal = stored.journal { self.members = journal.all }
             // A deleted counter or collection is stored as an expired value. Hide it even if the clock is far behind.

@@ -167,7 +167,7 @@ final class SegmentSweep {
         let before = self.last.lasting[key.name]
         if key.expiry == nil { self.notes.lasting[key.name] = key.exists ? key.context : before ?? key.context }
         guard key.context != VersionVector() else { return true }
-        guard self.executor.store.mergesByRules(key.name), key.exists || before ?? key.context != key.context else {
+        guard self.executor.store.showsOne(key.name), key.exists || before ?? key.context != key.context else {
             return false
         }
         guard key.kind == .list else { return true }

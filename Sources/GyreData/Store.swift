@@ -66,8 +66,10 @@ package protocol Store: AnyObject {
     func defaultTTL(in bucket: ByteBuffer) -> UInt64?
     /// More than half of N.
     var majority: Int { get }
-    /// Whether the siblings of that key are merged by the rules for `conflicts=lww` (see `Heads`).
-    func mergesByRules(_ name: ObjectName) -> Bool
+    /// Whether that key's bucket has `conflicts=lww`, so that all its values follow the merge rules (see `Heads`).
+    func showsOne(_ name: ObjectName) -> Bool
+    /// Whether the cluster has adopted the current format.
+    var hasAdoptedCurrent: Bool { get }
     /// Counts a transaction that runs key by key.
     func countNotAtomic()
     /// Releases a lock, or all locks of a transaction. A lock that has already ended is ignored.

@@ -276,7 +276,8 @@ final class NodeShell {
 
     func commitsAtomically(_ names: [ObjectName]) -> Bool { self.node.commitsAtomically(names) }
     func usesBallots(in bucket: ByteBuffer) -> Bool { self.node.usesBallots(in: bucket) }
-    func mergesByRules(_ name: ObjectName) -> Bool { self.node.mergesByRules(in: name.bucket) }
+    var hasAdoptedCurrent: Bool { self.node.hasAdoptedCurrent }
+    func showsOne(_ name: ObjectName) -> Bool { self.node.showsOne(in: name.bucket) }
 
     /// Steps the node with `input` and performs the effects. If an effect calls this, the input is queued.
     func deliver(_ input: consuming NodeInput) {

@@ -134,7 +134,7 @@ package struct ChangeLog: Sendable {
         case .update(_, let name, .put(let version, _, _, let now, _, _, _, _, _, _)):
             let isReplay = version.metadata.intent?.has(.replays) ?? false
             self.add(LoggedName(name, isReplay ? .received : .own), at: now)
-        case .update(_, let name, .delete(_, let now)): self.add(LoggedName(name, .own), at: now)
+        case .update(_, let name, .delete(_, let now, _)): self.add(LoggedName(name, .own), at: now)
         case .hint(_, .update(let target, let name, _, let now)): self.add(LoggedName(name, .fallback(target)), at: now)
         default: break
         }

@@ -99,15 +99,19 @@ package enum RecordRules {
         var entry: ByteBuffer?
         switch update {
         case .put(
-            var version, var seen, let ifAbsent, let now, let collecting, let isDated, let byRules, let skipsLimits,
+            var version, var seen, let ifAbsent, let now, let collecting, let isDated, var byRules, let skipsLimits,
             let proposal, _):
             if let proposal, !self.admits(proposal, over: siblings) { return RecordDecision(.refused(.outbid)) }
             if !isDated { self.date(&version, after: siblings) }
             guard self.fit(&version, into: siblings.context) else { return RecordDecision(.refused(.contextFull)) }
             let marked = proposal == nil ? nil : self.dotToMark(of: version)
+            if let collecting, case .present(let record) = stored, record.hasExpiry {
+                siblings = siblings.withoutExpiredPlainValues(at: collecting)
+            }
+            // Garbage collection never removes a busy key's expired siblings, so let a `SET` supersede them.
+            if byRules, siblings.versions.count >= Siblings.siblingsMax, version.isSet { seen = .overwrite }
+            byRules = byRules || version.isPlain && !version.metadata.carriesRead && siblings.followsRules
             if byRules {
-                // Garbage collection never removes a busy key's expired siblings, so let a `SET` supersede them.
-                if siblings.versions.count >= Siblings.siblingsMax, version.isSet { seen = .overwrite }
                 guard let storedVersion = siblings.stored(version, seen: seen, at: now, isDated: isDated) else {
                     if let proposal, !siblings.isEmpty {
                         return self.unchanged(siblings, under: proposal, stored, name: name)
@@ -115,8 +119,6 @@ package enum RecordRules {
                     return self.updateDecoded(stored, .delete(seen: .blind), name: name)
                 }
                 version = storedVersion
-            } else if let collecting, case .present(let record) = stored, record.hasExpiry {
-                siblings = siblings.hidingExpired(at: collecting)
             }
             let before = self.liveCount(siblings, at: now)
             if ifAbsent, before > 0 { return RecordDecision(.refused(.exists)) }
@@ -148,7 +150,12 @@ package enum RecordRules {
                 return RecordDecision(.refused(.tooManySiblings(limit: Siblings.siblingsMax)))
             }
             shown = siblings.contextAfterPut(of: version.dot)
-        case .delete(let seen, _):
+        case .delete(let seen, let now, let marker):
+            // A context without room for the marker's dot must not prevent the delete.
+            if var marker, siblings.needsDeleteMarker(seen: seen), self.fit(&marker, into: siblings.context) {
+                let put = Update.put(marker, seen: seen, ifAbsent: false, now: now, byRules: true)
+                return self.updateDecoded(stored, put, name: name)
+            }
             let before = siblings
             siblings.delete(seen: seen)
             shown = siblings.contextAfterDelete()
@@ -225,7 +232,7 @@ package enum RecordRules {
             let left =
                 retires
                 ? siblings.retiringExpired(at: moment, datedSince: date)
-                : siblings.hidingExpired(at: moment, datedSince: date)
+                : siblings.collectingExpired(at: moment, datedSince: date)
             guard left != siblings else {
                 return RecordDecision(.merged(record.digest, clash: false, change: nil))
             }

@@ -29,9 +29,9 @@ package enum Update: Sendable {
     /// Adds a version with a new dot.
     ///
     /// - `ifAbsent`: the put is refused if any sibling is live at `now`.
-    /// - `collecting`: versions that expired before this time are removed too. If nil, they are left to `collect`.
+    /// - `collecting`: plain values that expired before this time are removed too. If nil, they are left to `collect`.
     /// - `isDated`: the caller chose the timestamp. Otherwise it is advanced past those of all stored versions.
-    /// - `byRules`: the siblings follow the `lww` merge rules (`Heads`).
+    /// - `byRules`: the put follows the merge rules (`Heads`). A plain value beside a counter or collection always does.
     /// - `skipsClientLimits`: the sibling limits for clients do not apply, so that a restore can write a merged record.
     /// - `proposal`: the record gets this ballot, and a higher ballot can drop the new version.
     /// - `mayDelegate`: the put is refused if it would add an entry to a long context (`RecordRules.longContext`).
@@ -39,8 +39,8 @@ package enum Update: Sendable {
         Version, seen: Seen, ifAbsent: Bool, now: WallTime = WallTime(milliseconds: 0), collecting: WallTime? = nil,
         isDated: Bool = false, byRules: Bool = false, skipsClientLimits: Bool = false, proposal: WriteProposal? = nil,
         mayDelegate: Bool = false)
-    /// Removes what `seen` covers; issues no dot.
-    case delete(seen: Seen, now: WallTime = WallTime(milliseconds: 0))
+    /// Removes what `seen` covers. If that needs a delete marker, `marker` is stored instead.
+    case delete(seen: Seen, now: WallTime = WallTime(milliseconds: 0), marker: Version? = nil)
 
     /// Whether the new version may reuse the stored value, in which case the tail of a journal is not enough.
     ///
@@ -114,8 +114,8 @@ package enum StorageRequest: Sendable {
     /// Lists objects in storage order. Replies: `listed`, or `refused(.corrupt)` if the scan meets a damaged block.
     indirect case list(StorageTag, ObjectRange)
     /// Atomically removes the versions that expired before `expiredBefore`, keeping the context as a delete does.
-    /// Versions written before `datedSince` are kept. With `retires`, expired versions are instead reduced to what
-    /// later merges need (`Siblings.retiringExpired`). Replies: `merged`, `refused`.
+    /// Versions written before `datedSince` are kept. Counters and collections, and with `retires` all expired
+    /// versions, are instead reduced to what later merges need (`Siblings.retiringExpired`). Replies: `merged`, `refused`.
     case collect(StorageTag, ObjectName, expiredBefore: WallTime, datedSince: WallTime? = nil, retires: Bool = false)
     /// Lists tombstones or expired objects from their index (`Ending`), without scanning live objects. The writer
     /// thread executes this request, so everything in the reply is synced under any `durability`. Replies as for

@@ -165,9 +165,9 @@ struct CollectionTests {
             metadata: Counter.ending(.set), value: end.encoded)
         siblings.put(
             Counter.version(put, beside: siblings, covered: { context.covers($0.dot) }, at: now), seen: .given(context))
-        #expect(siblings.showingLatest(at: now).versions.isEmpty)
+        #expect(siblings.kept(at: now).versions.isEmpty)
         siblings.merge(other)
-        let latest = try #require(siblings.showingLatest(at: now).versions.first)
+        let latest = try #require(siblings.kept(at: now).versions.first)
         let shown = try #require(Collection(latest))
         #expect(shown.value(of: Self.bytes("pear"), at: 0) != nil)
         #expect(shown.count(at: 0) == 1)

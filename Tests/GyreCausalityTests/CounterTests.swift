@@ -76,9 +76,9 @@ private struct Replica {
                 replicas[place].known.insert(dot)
             }
             let replica = replicas[place]
-            guard let shown = replica.siblings.showingLatest().versions.first else { continue }
-            let isOver = shown.isExpired(at: WallTime(milliseconds: 1_000_000 - 4_000))
-            #expect(isOver || Counter.number(shown.value) == naive.value(knowing: replica.known), "step \(step)")
+            var joined = Counter()
+            for version in replica.siblings.versions { joined.join(Counter(version)) }
+            #expect(joined.value == naive.value(knowing: replica.known), "step \(step)")
         }
         // All replicas come to the same, in whatever order they meet.
         var (one, other) = (replicas[0].siblings, replicas[2].siblings)

@@ -48,9 +48,7 @@ struct FlushCutoffTests {
 
         func makeCluster() throws -> RedisCluster {
             let cluster = try RedisCluster(nodes: 3, isStrict: self == .strict)
-            guard self == .siblings else { return cluster }
-            _ = try cluster.ask(.admin(.bucketSet(BucketName(ByteBuffer(string: "redis")), [.siblings(.showAll)])))
-            try cluster.wait(.seconds(2))
+            if self == .siblings { try cluster.keepSiblings() }
             return cluster
         }
     }

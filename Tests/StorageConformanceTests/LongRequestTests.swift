@@ -53,6 +53,12 @@ struct LongRequestTests {
 
     private var firstPut: StorageRequest { Self.put(self.name, Self.entry(1, bytes: Self.longBytes)) }
 
+    /// An expired journal is only retired, which changes just its head. A plain value is removed.
+    private func initialPut(for path: Path) -> StorageRequest {
+        let entry = Self.entry(1, bytes: Self.longBytes)
+        return Self.put(self.name, path == .collect ? entry.with(metadata: .none, value: entry.value) : entry)
+    }
+
     private var valueFiles: [String] {
         Files.names(inDirectory: self.directory.path + "/store").filter { $0.hasPrefix("values-") }
     }
@@ -66,12 +72,13 @@ struct LongRequestTests {
     /// A request with the tag 2 for the journal that `firstPut` has left as `stored`.
     private func request(_ path: Path, stored: Siblings) throws -> StorageRequest {
         let tag = StorageTag(rawValue: 2)
-        let mark = try #require(stored.versions.first?.journal)
         let other = try #require(Self.entry(2, bytes: Self.longBytes).entry(after: .start))
         let record = Siblings(context: VersionVector([other.dot]), sorted: [other]).encoded
         switch path {
         case .rewrite: return Self.put(self.name, Self.entry(2, bytes: Self.longBytes))
-        case .append: return Self.put(self.name, Self.entry(2, bytes: Self.longBytes, after: mark))
+        case .append:
+            let mark = try #require(stored.versions.first?.journal)
+            return Self.put(self.name, Self.entry(2, bytes: Self.longBytes, after: mark))
         case .replicate: return .merge(tag, self.name, record: record)
         case .exchange: return .merge(tag, self.name, record: record, kind: .background)
         case .hint: return .hint(tag, .keep(target: Sample.b, self.name, record: record, at: Self.expiry))
@@ -89,8 +96,8 @@ struct LongRequestTests {
         let engine = try self.open()
         let twin = try Store(.memory)
         var writer = try CommitWriter(engine, postponesLongWrites: true)
-        _ = try twin.commit([self.firstPut])
-        _ = try writer.commitAll([self.firstPut])
+        _ = try twin.commit([self.initialPut(for: path)])
+        _ = try writer.commitAll([self.initialPut(for: path)])
         _ = try writer.finishPostponed()
         let long = try self.request(path, stored: try #require(try twin.siblings(self.name)))
         let later = Self.put(self.name, Sample.version(4), seen: .blind)

@@ -308,16 +308,4 @@ extension Collection {
         }
         return isChanged ? version.with(metadata: version.metadata, value: all.encodedWithHidden) : version
     }
-
-    /// `latest`, joined with all `versions` of the same kind. A version that is not in `living` is emptied first, so it
-    /// contributes only removals.
-    static func joined(_ latest: Version, with versions: [Version], living: [Version]) -> Version {
-        guard versions.count > 1, var all = Collection(latest) else { return latest }
-        for version in versions where version.dot != latest.dot {
-            guard var other = Collection(version), other.kind == all.kind else { continue }
-            if !living.contains(where: { $0.dot == version.dot }) { other.removeAll() }
-            all.join(other)
-        }
-        return latest.with(metadata: latest.metadata.with([]), value: all.encoded)
-    }
 }

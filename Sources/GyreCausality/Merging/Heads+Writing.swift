@@ -66,7 +66,9 @@ extension Heads {
             controls.append((.summed, ByteBuffer()))
         }
         if !counter.isEmpty { controls.append((.tally, counter.encoded)) }
-        if let origin = self.originField(of: metadata, intent, continues) { controls.append((.origin, origin)) }
+        if let origin = self.originField(of: metadata, intent, continues: continues, isSet: isSet) {
+            controls.append((.origin, origin))
+        }
         if let addition { controls.append((.addition, addition)) }
         if let appends { controls.append((.appends, appends)) }
         if let trim { controls.append((.trim, trim)) }
@@ -82,8 +84,8 @@ extension Heads {
     }
 
     /// The origins that a put inherits, or nil if it creates its value.
-    private func originField(of put: VersionMetadata, _ intent: Intent, _ continues: Bool) -> ByteBuffer? {
-        if intent.has(.replays), let merged = put.control(.origin) { return merged }
+    private func originField(of put: VersionMetadata, _ intent: Intent, continues: Bool, isSet: Bool) -> ByteBuffer? {
+        if intent.has(.replays) || isSet, let given = put.control(.origin) { return given }
         return continues || intent.has(.keepsOrigin) && self.exists ? self.originField : nil
     }
 

@@ -1,7 +1,7 @@
 package import GyreBase
 import NIOCore
 
-/// The siblings (*heads*) of a key in a bucket with `conflicts=lww`, evaluated at a given time by the merge rules
+/// The siblings (*heads*) of a key, evaluated at a given time by the merge rules
 /// (docs/internals/causality.md#merging). Gets, listings, writes, flushes and restores all use this type.
 package struct Heads {
     struct Head {

@@ -78,7 +78,7 @@ package final class CollectionSizes: Sendable {
         }
         // A read error is ignored here. Requests that need the record will detect it.
         guard case .record(let record, _)? = try? engine.read(name, .record),
-            let version = try? Siblings(encoded: record).showingLatest(at: .ended).versions.first
+            let version = try? Siblings(encoded: record).showingLatest().versions.first
         else { return 0 }
         // A list without segments counts as zero, because it can move elements into segments. If a list that has
         // segments is near the limit, it has been unable to move more, so its size counts.

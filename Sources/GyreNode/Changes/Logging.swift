@@ -110,7 +110,7 @@ extension Node {
         var names: [LoggedName] = []
         for one in part.records {
             let versions =
-                self.mergesByRules(in: one.name.bucket) ? (try? Siblings(encoded: one.record))?.versions ?? [] : []
+                self.showsOne(in: one.name.bucket) ? (try? Siblings(encoded: one.record))?.versions ?? [] : []
             if versions.count == 1, let writer = versions[0].dot.node.writer(among: part.parties?.holders ?? []),
                 writer != self.me, self.isReachable(writer)
             {

@@ -98,7 +98,7 @@ extension Node {
             self.store(
                 .collect(
                     tag, entry.name, expiredBefore: moment, datedSince: before,
-                    retires: self.mergesByRules(in: entry.name.bucket)))
+                    retires: self.showsOne(in: entry.name.bucket)))
         }
     }
 
@@ -139,7 +139,7 @@ extension Node {
         let moment = self.collectedBefore(self.now)
         guard since ?? .ended < moment else { return nil }
         return RecordRules.collected(
-            record, expiredBefore: moment, datedSince: since, retires: self.mergesByRules(in: name.bucket), name: name)
+            record, expiredBefore: moment, datedSince: since, retires: self.showsOne(in: name.bucket), name: name)
     }
 
     /// Whether every expired version among `siblings` may be removed permanently.

@@ -41,7 +41,7 @@ extension Node {
     mutating func reportStored(_ change: RecordChange, of name: ObjectName) {
         let footprint = change.footprints.new
         // The expiry index has only the earliest expiry among a key's siblings, so report a later one in the event.
-        let end = self.mergesByRules(in: name.bucket) ? footprint.endByRules : footprint.end
+        let end = self.showsOne(in: name.bucket) ? footprint.endByRules : footprint.end
         let isUnindexed = footprint.hasMixedEnds && end != .max && end > self.now.wall.milliseconds
         let expiry = isUnindexed ? WallTime(milliseconds: end) : nil
         self.event(.stored(name, digest: change.after.rawValue, unindexedExpiry: expiry))

@@ -54,9 +54,9 @@ extension Node: TombstoneHost {
         guard let digest = entry.digest, let siblings = try? Siblings(encoded: entry.record) else { return nil }
         let name = entry.name
         let isDropped = siblings.isDroppable
-        guard isDropped || self.mergesByRules(in: name.bucket) else {
-            // The bucket has been switched back to showing siblings, so they must not be joined.
-            if entry.hasExpiry {
+        guard isDropped || self.mayJoin(siblings, in: name.bucket) else {
+            // The siblings stay for a client to resolve, but the expired versions beside them do not.
+            if entry.hasExpiry, siblings.hasRested(at: self.collectedBefore(self.now)) {
                 self.expiry.requestsInFlight += 1
                 let moment = self.believesExpiries(of: siblings) ? self.collectedBefore(self.now) : .ended
                 let tag = self.diskTag(.expiry(.collect(name)))

@@ -135,7 +135,7 @@ extension Node {
     private mutating func endEmptyPage(_ index: Int, _ request: ClearRequest, next: ListPosition?) {
         let last = request.end.map { Token(rawValue: $0.first.rawValue - 1) } ?? Token(rawValue: .max)
         // Key counts omit values that `lww` hides. A clear must delete them, or `conflicts=siblings` would show them.
-        let mayHideValues = self.mergesByRules(in: request.bucket) && !BucketName.isRedisDatabase(request.bucket)
+        let mayHideValues = self.showsOne(in: request.bucket) && !BucketName.isRedisDatabase(request.bucket)
         let leftOut = self.clears[index].leftOut
         let quorum = self.clearQuorum(for: request)
         guard let next, !mayHideValues,
@@ -244,7 +244,7 @@ extension Node {
             }
             // Commands such as `APPEND` build on a plain string, and the result merges like a new value.
             let isRedisKey = moment.isExact && BucketName.isRedisDatabase(first.name.bucket)
-            let byRules = self.mergesByRules(in: first.name.bucket)
+            let byRules = self.showsOne(in: first.name.bucket)
             if byRules {
                 let heads = Heads(merged.versions, at: wall)
                 if heads.exists ? heads.predates(moment) : versions.contains(where: goes) {

@@ -246,9 +246,8 @@ extension Node {
                 start += 1
             }
             let isLive =
-                merged.versions.count > 1 && self.mergesByRules(in: name.bucket)
-                ? Heads(merged.versions, at: self.now.wall).exists
-                : !merged.hidingExpired(at: self.now.wall).versions.isEmpty
+                merged.versions.count > 1 && self.showsOne(in: name.bucket)
+                ? Heads(merged.versions, at: self.now.wall).exists : !merged.kept(at: self.now.wall).versions.isEmpty
             // A `ClusterSurvey` also lists expired values and end marks, which could override another cluster's value.
             let isShown = operation.target.isSurvey ? !merged.versions.isEmpty : isLive
             findings.append(ListFinding(name: name, isLive: isShown, pages: pages))

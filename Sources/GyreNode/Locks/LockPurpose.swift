@@ -115,46 +115,26 @@ extension Node {
         var siblings = (try? Siblings(encoded: read.record)) ?? Siblings()
         // If a fallback node counted toward a write, the owners that were read may all have missed it.
         if self.locks[index].strict == nil { siblings.merge(listed) }
-        guard self.mergesByRules(in: self.locks[index].name.bucket) else {
-            return self.clearLockedSiblings(index, siblings, before: moment)
+        var context = siblings.context
+        if self.showsOne(in: self.locks[index].name.bucket) {
+            let heads = Heads(siblings.versions, at: read.at)
+            // A missing key gets a delete marker too, because its delete may have missed its quorum.
+            guard !heads.exists || heads.predates(moment) else {
+                self.repairStale(index)
+                return self.endLock(index, .notFound(context: siblings.context))
+            }
+        } else {
+            context = moment.context(of: siblings)
         }
-        let heads = Heads(siblings.versions, at: read.at)
-        // A missing key gets a delete marker too, because its delete may have missed its quorum.
-        guard !heads.exists || heads.predates(moment) else {
-            self.repairStale(index)
-            return self.endLock(index, .notFound(context: siblings.context))
-        }
-        let delete = DeleteRequest(
-            id: self.locks[index].id, name: self.locks[index].name, seen: .given(siblings.context))
+        let delete = DeleteRequest(id: self.locks[index].id, name: self.locks[index].name, seen: .given(context))
         self.writeLocked(index, .delete(delete), self.locks[index].target)
-    }
-
-    /// Deletes the siblings that predate `moment`, in a bucket with `conflicts=siblings`.
-    private mutating func clearLockedSiblings(_ index: Int, _ siblings: Siblings, before moment: Moment) {
-        let context = moment.context(of: siblings)
-        let delete = WriteRequest.delete(
-            DeleteRequest(id: self.locks[index].id, name: self.locks[index].name, seen: .given(context)))
-        // Only a marker keeps a concurrent change that took no lock from bringing the old contents back.
-        guard context == siblings.context, let found = siblings.showingLatest().versions.first,
-            found.collectionKind != nil || found.isCounter
-        else { return self.writeLocked(index, delete, self.locks[index].target) }
-        var marker = delete.asPut
-        // The marker expires at its timestamp, which must not follow that of a value from a clock that was ahead.
-        marker.time = HybridTime(afterReading: nil, at: self.now.wall)
-        if let kind = found.collectionKind {
-            var members = Collection(kind)
-            members.see(context)
-            marker.value = members.encoded
-            marker.metadata = Counter.ending(kind)
-        }
-        self.writeLocked(index, .put(marker), self.locks[index].target)
     }
 
     private mutating func mergeLockedSiblings(_ index: Int, expecting digest: RecordDigest) {
         let name = self.locks[index].name
         let read = self.locks[index].read
         let siblings = (try? Siblings(encoded: read.record)) ?? Siblings()
-        guard self.mergesByRules(in: name.bucket), RecordDigest(of: read.record, name: name) == digest,
+        guard self.mayJoin(siblings, in: name.bucket), RecordDigest(of: read.record, name: name) == digest,
             self.believesExpiries(of: siblings),
             let (metadata, value) = Heads(siblings.versions, at: read.at).settlement
         else { return self.endLock(index, nil) }

@@ -258,8 +258,7 @@ extension Node {
         if !readOptions.knowsJournals, !readOptions.headOnly, summary.hasJournal,
             let siblings = try? Siblings(encoded: record),
             siblings.versions.contains(where: { $0.collectionKind == .list }),
-            !(self.showsOne(in: name.bucket) ? siblings.merged(at: wall) : siblings.hidingExpired(at: wall)).versions
-                .segments.isEmpty
+            !self.shown(siblings, in: name.bucket, at: wall, toWriter: false).versions.segments.isEmpty
         {
             return .failed(.longList)
         }
@@ -270,17 +269,14 @@ extension Node {
         {
             return .failed(.longList)
         }
-        let latestOnly = summary.versionCount > 1 && self.showsOne(in: name.bucket)
         let hidesJournals = summary.hasJournal && (!readOptions.knowsJournals || summary.versionCount > 1)
-        if !readOptions.headOnly, summary.versionCount > 0, !latestOnly, !hidesJournals,
+        if !readOptions.headOnly, summary.versionCount == 1, !hidesJournals,
             !summary.hasExpiry || Siblings.earliestExpiry(of: record).map({ $0 > wall }) ?? false
         {
             return .found(record: record)
         }
         guard let siblings = try? Siblings(encoded: record) else { return .failed(.corrupt) }
-        var shown =
-            latestOnly
-            ? siblings.merged(at: wall, hiddenNumbers: readOptions.knowsJournals) : siblings.hidingExpired(at: wall)
+        var shown = self.shown(siblings, in: name.bucket, at: wall, toWriter: readOptions.knowsJournals)
         if shown.versions.isEmpty {
             return .notFound(context: shown.context == .ofAbsence ? VersionVector() : shown.context)
         }

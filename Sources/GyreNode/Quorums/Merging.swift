@@ -5,17 +5,33 @@ import GyreMessages
 import GyreRing
 package import NIOCore
 
-/// Decides in which buckets siblings are merged by the `lww` merge rules (`Heads`), and prepares writes that are based
-/// on a read (docs/internals/causality.md#merging).
+/// Decides which reads and writes follow the merge rules (`Heads`), and prepares writes that are based on a read
+/// (docs/internals/causality.md#merging).
 extension Node {
-    /// Whether the siblings in `bucket` are merged by the rules of `Heads` when they are read.
-    package mutating func mergesByRules(in bucket: ByteBuffer) -> Bool {
-        self.showsOne(in: bucket)
+    /// Whether `bucket` has `conflicts=lww`, so that all its values follow the merge rules.
+    package mutating func showsOne(in bucket: ByteBuffer) -> Bool {
+        Self.showsOne(in: bucket, with: self.buckets.table.properties(of: bucket))
     }
 
-    /// Whether `bucket` has `conflicts=lww`.
-    mutating func showsOne(in bucket: ByteBuffer) -> Bool {
-        Self.showsOne(in: bucket, with: self.buckets.table.properties(of: bucket))
+    /// Whether garbage collection may replace the siblings of a key with one version.
+    mutating func mayJoin(_ siblings: Siblings, in bucket: ByteBuffer) -> Bool {
+        self.showsOne(in: bucket) || self.hasAdoptedCurrent && siblings.isJoinable
+    }
+
+    /// Whether the coordinator stores `put` by the merge rules.
+    mutating func followsRules(_ put: PutRequest) -> Bool {
+        // The node that performed the read has chosen the rules of such a put.
+        if put.metadata.carriesRead { return false }
+        return self.showsOne(in: put.name.bucket) || put.metadata.intent != nil
+            || self.hasAdoptedCurrent && put.metadata.followsRules
+    }
+
+    /// The siblings that a reader sees at `wall`. A reader that may write the key back needs one value.
+    mutating func shown(_ siblings: Siblings, in bucket: ByteBuffer, at wall: WallTime, toWriter: Bool) -> Siblings {
+        guard siblings.versions.count > 1 else { return siblings.hidingExpired(at: wall) }
+        if self.showsOne(in: bucket) { return siblings.merged(at: wall, hiddenNumbers: toWriter) }
+        guard toWriter, siblings.followsRules else { return siblings.kept(at: wall) }
+        return siblings.withoutExpiredPlainValues(at: wall).merged(at: wall, hiddenNumbers: self.hasAdoptedCurrent)
     }
 
     /// Whether a bucket would have `conflicts=lww` with these properties.
@@ -28,16 +44,20 @@ extension Node {
     mutating func prepared(_ write: WriteRequest, after record: ByteBuffer, at time: WallTime, latest: HybridTime?)
         -> WriteRequest
     {
-        guard self.mergesByRules(in: write.name.bucket) || write.asPut.metadata.intent != nil else {
-            guard case .put(var put) = write else { return write }
-            put.time = put.time ?? HybridTime(afterReading: latest, at: self.now.wall)
-            put.metadata = Counter.carrying(record, in: put.metadata, seen: put.seen, at: time)
-            return .put(put)
+        var siblings = (record.readableBytes == 0 ? nil : try? Siblings(encoded: record)) ?? Siblings()
+        if !self.showsOne(in: write.name.bucket) {
+            siblings = siblings.withoutExpiredPlainValues(at: time)
+            switch write {
+            case .delete(let delete):
+                guard self.hasAdoptedCurrent, siblings.needsDeleteMarker(seen: delete.seen) else { return write }
+            case .put(var put):
+                if self.followsRules(put) || self.hasAdoptedCurrent && siblings.followsRules { break }
+                put.time = put.time ?? HybridTime(afterReading: latest, at: self.now.wall)
+                put.metadata = Counter.carrying(record, in: put.metadata, seen: put.seen, at: time)
+                return .put(put)
+            }
         }
-        let siblings = record.readableBytes == 0 ? nil : try? Siblings(encoded: record)
-        return .put(
-            write.prepared(
-                after: siblings ?? Siblings(), readAt: time, now: self.now.wall,
-                birth: self.clocks.cluster.date(at: self.now)))
+        let birth = self.clocks.cluster.date(at: self.now)
+        return .put(write.prepared(after: siblings, readAt: time, now: self.now.wall, birth: birth))
     }
 }

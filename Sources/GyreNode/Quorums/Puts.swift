@@ -79,11 +79,20 @@ extension Node {
     private mutating func update(for write: WriteRequest, asFallbackFor target: NodeID?, _ admission: Admission)
         -> Update?
     {
-        if case .delete(let delete) = write, delete.seen == .blind || !self.mergesByRules(in: delete.name.bucket) {
-            return .delete(seen: delete.seen, now: self.now.wall)
+        var isPlainDelete = false
+        if case .delete(let delete) = write {
+            isPlainDelete = !self.showsOne(in: delete.name.bucket)
+            if delete.seen == .blind || isPlainDelete && !self.hasAdoptedCurrent {
+                return .delete(seen: delete.seen, now: self.now.wall)
+            }
         }
         let fallbackAuthor = target.map { self.handoff.fallbackAuthor(for: $0, &self) }
         guard let dot = target == nil ? self.issueDot() : self.dots.issue(as: fallbackAuthor) else { return nil }
+        if isPlainDelete {
+            let time = self.clocks.cluster.date(at: self.now)
+            let marker = Version(dot: dot, time: time, expiry: nil, metadata: Counter.ending, value: ByteBuffer())
+            return .delete(seen: write.seen, now: self.now.wall, marker: marker)
+        }
         let mayDelegate = target == nil && self.mayDelegate(write, admission)
         return self.update(for: write.asPut, dot, proposal: admission.proposal, mayDelegate: mayDelegate)
     }
@@ -111,11 +120,17 @@ extension Node {
             value: put.value)
         return .put(
             version, seen: Counter.superseded(by: put.metadata, seen: put.seen), ifAbsent: put.ifAbsent,
-            now: self.now.wall,
-            collecting: self.clocks.watch.isSteady(at: self.now) ? self.collectedBefore(self.now) : nil,
-            isDated: put.time != nil,
-            byRules: self.mergesByRules(in: put.name.bucket) ? !put.metadata.carriesRead : put.metadata.intent != nil,
-            skipsClientLimits: put.skipsClientLimits, proposal: proposal, mayDelegate: mayDelegate)
+            now: self.now.wall, collecting: self.collectingTime(for: put), isDated: put.time != nil,
+            byRules: self.followsRules(put), skipsClientLimits: put.skipsClientLimits, proposal: proposal,
+            mayDelegate: mayDelegate)
+    }
+
+    /// The time before which `put` removes expired plain values; nil if it removes none.
+    private mutating func collectingTime(for put: PutRequest) -> WallTime? {
+        if self.showsOne(in: put.name.bucket) { return nil }
+        // An increment must build on the value that a reader sees, and not on a later sibling that has expired.
+        if put.metadata.increment != nil { return self.now.wall }
+        return self.clocks.watch.isSteady(at: self.now) ? self.collectedBefore(self.now) : nil
     }
 
     /// Handles the local disk's reply to a coordinated write.

@@ -48,7 +48,7 @@ extension Node {
     private mutating func allowsReplay(_ item: Inbox.Item) -> Bool {
         let bucket = item.record.name.bucket
         guard !item.arrival.exactPlaces.contains(UInt64(item.place)) else { return false }
-        return self.mergesByRules(in: bucket)
+        return self.showsOne(in: bucket)
             && self.buckets.table.properties(of: bucket)?.home == nil
     }
 

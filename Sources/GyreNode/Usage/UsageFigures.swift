@@ -116,7 +116,7 @@ extension Node {
 
     /// When a key expires, given the way in which its bucket currently merges siblings.
     private mutating func end(_ end: UInt64, byRules: UInt64, in bucket: ByteBuffer) -> UInt64 {
-        end != byRules && self.mergesByRules(in: bucket) ? byRules : end
+        end != byRules && self.showsOne(in: bucket) ? byRules : end
     }
 
     private func owns(_ partition: Int) -> Bool {

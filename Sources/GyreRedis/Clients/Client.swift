@@ -294,7 +294,7 @@ package final class Client {
     func put(_ value: ByteBuffer, under name: ObjectName, ttl: UInt64?, expiry: UInt64? = nil) -> ClientRequest {
         var put = PutRequest(
             id: self.state.nextID(), name: name, seen: .overwrite, value: value, timeToLiveMilliseconds: ttl)
-        if let expiry, self.service.host.mergesByRules(name) {
+        if let expiry, self.service.host.showsOne(name) {
             put.metadata = put.metadata.intending(Intent(expiry: expiry))
         }
         return .put(put)

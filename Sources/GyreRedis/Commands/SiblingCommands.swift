@@ -39,7 +39,7 @@ enum SiblingCommands {
         // A context cannot be mistaken for an option, because it is longer than the name of any option.
         let hasContext = arguments.keyword(4).map { !SiblingOptions.ofPut.contains($0) } ?? false
         // Under `lww`, a sibling would only keep values that no read shows, until the key is too large.
-        let seenWithoutContext: Seen = client.service.host.mergesByRules(name) ? .overwrite : .blind
+        let seenWithoutContext: Seen = client.service.host.showsOne(name) ? .overwrite : .blind
         let seen = try hasContext ? Self.seen(arguments[4], of: name) : seenWithoutContext
         let options = try SiblingOptions(arguments, from: hasContext ? 5 : 4, allowed: SiblingOptions.ofPut)
         let put = PutRequest(

@@ -58,8 +58,9 @@ struct MergeRuleTests {
         ZINCRBY # 100 m, ZADD # JOBS; DEL #; ZINCRBY # 5 m; ZRANGE # 0 -1 WITHSCORES -> *2 $1 m $1 5
         """
 
-    private func play(_ cases: String) throws {
+    private func play(_ cases: String, keepingSiblings: Bool = false) throws {
         let cluster = try RedisCluster(nodes: 4, collects: true)
+        if keepingSiblings { try cluster.keepSiblings() }
         let jobs = (1...50).map(String.init).joined(separator: " ")
         let rows = cases.split(separator: "\n").enumerated().map {
             $1.replacing("#", with: "k\($0)").replacing("JOBS", with: jobs).split(separator: "; ")
@@ -84,6 +85,12 @@ struct MergeRuleTests {
 
     @Test("hold for two sides that were apart for longer than the expiry delay")
     func partition() throws { try self.play(Self.cases) }
+
+    @Test("hold for counters and collections in a bucket that keeps siblings")
+    func keptSiblings() throws {
+        let cases = Self.cases.split(separator: "\n").filter { !$0.contains(/(^| )SET # [a-z]|PFADD/) }
+        try self.play(cases.joined(separator: "\n"), keepingSiblings: true)
+    }
 
     @Test("let a flush on one side take only what it has seen")
     func flushedApart() throws {

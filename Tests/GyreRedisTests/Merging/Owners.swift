@@ -76,7 +76,7 @@ struct Owners {
     private var merged: Siblings { self.records.reduce(into: Siblings()) { $0.merge($1) } }
 
     private func show(_ record: Siblings, at time: WallTime) -> Siblings {
-        self.mistake == .oldRules ? record.showingLatest(at: time) : record.merged(at: time, hiddenNumbers: true)
+        record.merged(at: time, hiddenNumbers: true)
     }
 
     private mutating func pass(seconds: UInt64) {

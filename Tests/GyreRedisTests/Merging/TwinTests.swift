@@ -30,9 +30,11 @@ struct TwinTests {
         #expect(seed != nil)
     }
 
-    @Test("on whole nodes, through partitions and restarts", arguments: 0..<TestSize.choose(short: 1, long: 2) * scale)
-    func nodes(_ seed: UInt64) throws {
-        let sites = try Sites(seed: seed)
+    @Test(
+        "on whole nodes, through partitions and restarts", arguments: 0..<TestSize.choose(short: 1, long: 2) * scale,
+        [false, true])
+    func nodes(_ seed: UInt64, keepsSiblings: Bool) throws {
+        let sites = try Sites(seed: seed, keepsSiblings: keepsSiblings)
         for _ in 0..<5 { try sites.runPhase() }
         try sites.heal()
         #expect(sites.withSiblings > 0)
@@ -67,13 +69,22 @@ private final class Sites {
     private var edits: [ObjectName: Edit] = [:]
     private var listed: [RecordDigest?: VersionVector] = [:]
     private(set) var withSiblings = 0
+    /// Whether the database has `conflicts=siblings`. The twin then covers keys that keep their type and are never set.
+    private let keepsSiblings: Bool
 
-    init(seed: UInt64, nodes: [Int] = [4]) throws {
+    init(seed: UInt64, nodes: [Int] = [4], keepsSiblings: Bool = false) throws {
+        self.keepsSiblings = keepsSiblings
         let regions = nodes.count > 1 ? try LinkedRegions.linked(nodes, seed: seed) : nil
         self.clusters = try regions?.clusters ?? [RedisCluster(nodes: nodes[0], seed: seed, collects: true)]
         self.nodes = nodes.indices.flatMap { region in (0..<nodes[region]).map { (region, $0) } }
         (self.regions, self.random) = (regions, SeededRandom(seed: seed))
         for cluster in self.clusters { cluster.onStaged { [unowned self] in self.note($0, $1) } }
+        if keepsSiblings { try self.cluster.keepSiblings() }
+    }
+
+    /// The type of a key, or nil if it changes.
+    private func kind(ofKey index: Int) -> Shown.Kind? {
+        [.string, .set, .hash, self.keepsSiblings ? .string : nil][index % 4]
     }
 
     private func pass(_ span: TimeSpan, until isDone: () -> Bool = { false }) throws {
@@ -130,7 +141,8 @@ private final class Sites {
             try self.pass(.milliseconds(Int64(1_300 - now % 1_000)))
             let clients = try self.keys.enumerated().map { index, key in
                 let end = (now / 1_000 + 5 + self.random.below(self.random.chance(1, in: 2) ? 3 : 40)) * 1_000
-                let edit = Edit([.string, .set, .hash, nil][index % 4], end: end, &self.random)
+                var edit = Edit(self.kind(ofKey: index), end: end, &self.random)
+                if self.keepsSiblings, case .set(let value, _) = edit { edit = .add(.string, "", value) }
                 let (region, node) = self.nodes[Int(self.random.below(UInt64(self.nodes.count)))]
                 self.edits[try name(key)] = edit
                 let client = self.clusters[region].connect(way == 3 && node == other ? 0 : node)
@@ -150,7 +162,8 @@ private final class Sites {
             for record in records + [records.reduce(into: Siblings()) { $0.merge($1) }] {
                 if record.versions.count > 1 { self.withSiblings += 1 }
                 if let text = self.twins[try name(key)]?.difference(
-                    record.merged(at: now), at: now.milliseconds, changesType: index % 4 == 3)
+                    self.keepsSiblings ? record.kept(at: now) : record.merged(at: now), at: now.milliseconds,
+                    changesType: self.kind(ofKey: index) == nil)
                 {
                     throw Difference(description: "\(key) \(text)")
                 }

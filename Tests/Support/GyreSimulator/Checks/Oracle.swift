@@ -163,7 +163,7 @@ struct Oracle: Sendable {
             twin.add(index, under: proposal?.ballot)
             self.twins[node][place] = twin
             return version.dot
-        case .delete(let seen, _):
+        case .delete(let seen, _, _):
             if case .given(let context) = seen {
                 try self.checkClear(of: self.keys[key].covered(by: context), key, at: node)
             }

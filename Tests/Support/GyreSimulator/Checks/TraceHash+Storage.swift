@@ -52,7 +52,7 @@ extension TraceHash {
             self.record(version.expiry.word, now.milliseconds, ifAbsent.word, byRules.word)
             self.record(proposal?.ballot.number ?? 0)
             self.record(seen)
-        case .delete(let seen, let now):
+        case .delete(let seen, let now, _):
             self.record(74, now.milliseconds)
             self.record(seen)
         }

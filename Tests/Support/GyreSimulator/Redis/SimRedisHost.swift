@@ -169,8 +169,10 @@ final class SimRedisHost: RedisHost {
     /// The node's index in the world.
     var index: Int { self.machine.index }
 
-    func mergesByRules(_ name: ObjectName) -> Bool {
-        self.machine.incarnation?.node.mergesByRules(in: name.bucket) ?? false
+    var hasAdoptedCurrent: Bool { self.machine.incarnation?.node.hasAdoptedCurrent ?? false }
+
+    func showsOne(_ name: ObjectName) -> Bool {
+        self.machine.incarnation?.node.showsOne(in: name.bucket) ?? false
     }
 
     func mayHaveKeys(in bucket: ByteBuffer) -> Bool { self.machine.incarnation?.node.mayHaveKeys(in: bucket) ?? false }

@@ -96,7 +96,7 @@ enum Members {
     }
 
     /// Whether the view shows an increment of a field that the removal may not have seen, which brings the whole sum
-    /// back (docs/known-issues.md).
+    /// back (docs/operating/regions.md#active-active-regions).
     private static func isOutlived(_ removal: Event, in view: Event, _ lives: [Int: Life]) -> Bool {
         view.key.hasPrefix(Family.field.rawValue)
             && view.seen.compactMap { lives[$0]?.add }.contains { $0.outcome == .unknown && $0.began < removal.ended }

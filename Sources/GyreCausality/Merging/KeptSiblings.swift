@@ -1,0 +1,81 @@
+package import GyreBase
+import NIOCore
+
+extension VersionMetadata {
+    private static let ruleFields = [ControlField.tally, .summed, .addition, .end, .lifetime, .seen, .retired]
+        .reduce(0) { $0 | $1.bit }
+
+    /// Whether the value is a counter or a collection, or has replaced or deleted one. Such a version follows the
+    /// merge rules (`Heads`) in every bucket.
+    package var followsRules: Bool {
+        self.summary.controls & Self.ruleFields != 0 || self.summary.collectionKind != nil
+    }
+}
+
+extension Version {
+    /// Whether the version is a value that a client has put, even if it has replaced a counter or a collection.
+    package var isPlain: Bool {
+        self.collectionKind == nil && !self.isSum && !self.metadata.isEnding && !self.metadata.has(.addition)
+    }
+
+    /// A delete marker that removes what this version has replaced.
+    fileprivate var asDeleteMarker: Version {
+        let metadata = self.metadata.replacing([.end], by: [(.end, ByteBuffer())])
+        return Version(dot: self.dot, time: self.time, expiry: .ended, metadata: metadata, value: self.value)
+    }
+}
+
+/// The rules of a bucket with `conflicts=siblings` (docs/internals/causality.md#buckets-that-keep-siblings).
+extension Siblings {
+    /// Whether any version is a counter or a collection, or has replaced or deleted one.
+    package var followsRules: Bool { self.versions.contains(where: \.metadata.followsRules) }
+
+    /// The types of the counters and collections among the siblings. Nil stands for a counter.
+    private var mergedTypes: [Collection.Kind?] {
+        var types: [Collection.Kind?] = []
+        for version in self.versions where !version.isPlain && !version.metadata.isEnding {
+            if !types.contains(version.collectionKind) { types.append(version.collectionKind) }
+        }
+        return types
+    }
+
+    /// The siblings that a reader sees: each plain value, and one merged value for each other type.
+    package func kept(at now: WallTime) -> Siblings {
+        guard self.versions.count > 1, self.followsRules else { return self.hidingExpired(at: now) }
+        var kept = self.versions.filter { $0.isPlain && !$0.isExpired(at: now) }
+        let hasPlainValue = !kept.isEmpty
+        for type in self.mergedTypes {
+            let versions = self.versions.map { !$0.isPlain && $0.collectionKind == type ? $0 : $0.asDeleteMarker }
+            let heads = Heads(versions, at: now)
+            // A plain value does not record the base of the counter that it has replaced, but only the increments.
+            if type == nil, hasPlainValue, !heads.counter.hasIncrements { continue }
+            if let merged = heads.shown() { kept.append(merged) }
+        }
+        return self.with(versions: kept.sorted { $0.dot < $1.dot })
+    }
+
+    /// Whether one version can replace the siblings without hiding any of them.
+    package var isJoinable: Bool {
+        !self.versions.contains { $0.isPlain && !$0.isEnded } && self.mergedTypes.count <= 1
+    }
+
+    /// Whether a delete must leave a marker, so that a concurrent change cannot bring the deleted data back. Any integer
+    /// can be the base of a concurrent increment.
+    package func needsDeleteMarker(seen: Seen) -> Bool {
+        self.versions.contains { seen.covers($0.dot) && ($0.metadata.followsRules || Counter.number($0.value) != nil) }
+    }
+
+    /// A copy without the expired plain values that no later merge needs. Unlike under `lww`, they hide no sibling.
+    package func withoutExpiredPlainValues(at wall: WallTime, datedSince date: WallTime? = nil) -> Siblings {
+        self.with(
+            versions: self.versions.filter { $0.metadata.followsRules || !$0.isExpired(at: wall, datedSince: date) })
+    }
+
+    /// Removes the expired plain values, and retires the other expired versions. Beside siblings that garbage collection
+    /// cannot join, nothing would ever remove a retired version, so it is removed too.
+    package func collectingExpired(at wall: WallTime, datedSince date: WallTime?) -> Siblings {
+        let retired = self.withoutExpiredPlainValues(at: wall, datedSince: date)
+            .retiringExpired(at: wall, datedSince: date)
+        return retired.isJoinable ? retired : self.hidingExpired(at: wall, datedSince: date)
+    }
+}
