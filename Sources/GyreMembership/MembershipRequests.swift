@@ -47,6 +47,15 @@ extension Membership {
         self.finish(into: &effects)
     }
 
+    /// Sets a label of this node, or removes it if `value` is nil.
+    package mutating func setLabel(_ name: String, to value: String?, into effects: inout [MembershipEffect]) {
+        self.me.labels.removeAll { $0.name == name }
+        if let value { self.me.labels.append(MemberLabel(name: name, value: value)) }
+        self.me.labels.sort()
+        self.raiseLocalRecord()
+        self.finish(into: &effects)
+    }
+
     /// Requests a share of the ring for this node, which was waiting for an operator or for another node's place.
     package mutating func stopWaiting(into effects: inout [MembershipEffect]) {
         let waits = [MemberRecord.holdLabel, MemberRecord.placeLabel]

@@ -38,6 +38,7 @@ struct MemberProblems {
             return row.verdict == .refusing && !isExplained ? self.silent(row) : nil
         case "joining":
             if row.foundingWait != nil { return nil }
+            if self.rows.contains(where: { $0.isLost && $0.record.replaces == row.record.node }) { return nil }
             if self.rows.count == 1, row.faults.contains(where: \.isRefusal) { return nil }
             if row.record.isHeld {
                 return "\(name) is waiting to be admitted: run 'gyre join \(self.argument(for: row.record))'"
@@ -67,8 +68,9 @@ struct MemberProblems {
         case .ringChange: return "\(refusal) a ring change is in progress"
         case .noMajority: return "\(refusal) the remaining nodes are not a majority"
         case .singleCopies:
-            return "\(refusal) \(old) may have the only copy of a write: a bucket or node has W=1, or a node has not "
-                + "been upgraded"
+            return
+                "\(refusal) \(old) may have the only copy of a write: a bucket or node had W=1 when it went down, or a "
+                + "node has not been upgraded"
         case .incompleteOwner: return "\(refusal) another node is rebuilding its data or is damaged"
         case .otherCandidate: return "\(refusal) another new node has precedence"
         case .delay:
@@ -102,6 +104,13 @@ struct MemberProblems {
                     : ", and cannot finish until \(names) \(othersDown.count == 1 ? "is" : "are") back, replaced or removed; "
                         + "until then, keys that these nodes share may be unavailable")
         }
+        if row.record.isTakingOver,
+            let old = self.rows.first(where: { $0.record.node == row.record.replaces && !$0.isLost })
+        {
+            return
+                "\(name) is down, and \(old.record.name) serves no data until \(name) gives its position back: start "
+                + "\(name), or remove both with 'gyre remove \(argument) --force'"
+        }
         if let successor = self.successor(of: row) {
             guard self.rows.count(where: { $0.isLost && $0.record.state.ownsRanges }) < self.replicas else {
                 return
@@ -125,12 +134,21 @@ struct MemberProblems {
         let first = left < self.replicas ? "start another node and then " : ""
         let removal = "\(first)run 'gyre remove \(argument)'"
         guard !othersDown.isEmpty else {
-            let remedy = left < self.replicas ? "add a node to replace it" : removal
+            let remedy = self.replacement(of: row) ?? (left < self.replicas ? "add a node to replace it" : removal)
             return "\(node) is down: start it, or if it is permanently lost, \(remedy)"
         }
         return "\(node) is down: start it, or if it is permanently lost, start a new node with --hold and run "
             + "'gyre replace \(argument) --with NEW', which copies its data even while another node is down. "
             + "Otherwise, \(removal)"
+    }
+
+    /// The advice to replace the owner of `row` with a node that is waiting to join; nil if there is none. Unlike a
+    /// removal, this copies the data first.
+    func replacement(of row: StatusSummary.Row) -> String? {
+        guard row.state != "joining", let new = self.rows.first(where: { $0.state == "joining" && !$0.isLost }) else {
+            return nil
+        }
+        return "run 'gyre replace \(self.argument(for: row.record)) --with \(self.argument(for: new.record))'"
     }
 
     /// Whether the member of `row` owns partitions, is down, and has not been replaced.

@@ -158,8 +158,9 @@ package struct StatusSummary: Sendable {
             guard let row = rows.first(where: { $0.record.node == node }) else { return "\(node) responds" }
             if row.isUp { return nil }
             guard row.mayBeRemoved else { return "all nodes can reach \(row.record.name)" }
-            let argument = MemberProblems(rows, replicas: 0).argument(for: row.record)
-            return "\(row.record.name) responds: start it, or run 'gyre remove \(argument)'"
+            let members = MemberProblems(rows, replicas: 0)
+            let remedy = members.replacement(of: row) ?? "run 'gyre remove \(members.argument(for: row.record))'"
+            return "\(row.record.name) responds: start it, or \(remedy)"
         }
         let problems = late.map { "the ring cannot change until \($0)" } + PausedFetches(status, change).problems
         guard problems.isEmpty else { return problems }

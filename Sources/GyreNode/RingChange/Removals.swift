@@ -9,6 +9,14 @@ extension MemberRecord {
     /// Used instead of `writesLabel` if the option was not given.
     private static let defaultWritesLabel = "writes-default"
 
+    /// The smallest W of any bucket, as far as the member knows. It is present only if that is below its setting. The
+    /// others may change a bucket while the member is down, but its writes keep the copies that they had.
+    fileprivate static let bucketWritesLabel = "writes-bucket"
+
+    fileprivate var bucketWrites: Int? {
+        self.labels.first { $0.name == Self.bucketWritesLabel }.flatMap { Int($0.value) }
+    }
+
     /// Returns this record with the W of `settings`.
     func publishingWrites(of settings: Quorum) -> MemberRecord {
         let name = settings.given.contains(.writes) ? Self.writesLabel : Self.defaultWritesLabel
@@ -41,8 +49,22 @@ extension Node {
         let members = self.membership.members.filter { $0.state != .removed }
         let isSpecified = self.ringChange.quorums != nil
         return members.reduce(self.smallestLocalWrites) {
-            min($0, $1.writes(replicas: replicas, isSpecifiedByRing: isSpecified))
+            min($0, $1.writes(replicas: replicas, isSpecifiedByRing: isSpecified), max(1, $1.bucketWrites ?? .max))
         }
+    }
+
+    /// Publishes the smallest W of any bucket, if it has changed. Called on every tick.
+    mutating func publishBucketWrites() {
+        let basis = self.buckets.table.hash &+ self.ringChange.generation
+        guard basis != self.ringChange.writesBasis else { return }
+        self.ringChange.writesBasis = basis
+        let smallest = self.smallestLocalWrites
+        let value = smallest < min(self.quorums.read.writes, self.quorums.other.writes) ? smallest : nil
+        guard value != self.membership.me.bucketWrites else { return }
+        self.withMembership { membership, _, out in
+            membership.setLabel(MemberRecord.bucketWritesLabel, to: value.map(String.init), into: &out)
+        }
+        self.announceLocalRecord()
     }
 
     /// The smallest W of any bucket, for the writes that this node coordinates.
@@ -63,6 +85,15 @@ extension Node {
     /// The client checks this too, but only the node sees concurrent removals in order.
     func refusal(of command: String, removing gone: [NodeID]) -> String? {
         guard self.isFormed else { return nil }
+        for node in gone {
+            guard let record = self.membership.record(of: node), record.isTakingOver, let old = record.replaces,
+                self.isReachable(old), !self.ringChange.isBanned(old)
+            else { continue }
+            return
+                "nothing was changed, because \(record.name) was taking over from \(self.nameOf(old)), which is running "
+                + "and would be removed too. Start \(record.name) again, so that it gives the position back. To remove both, "
+                + "run: \(command) --force"
+        }
         let holders = ReplicaHolders(
             base: self.ringChange.baseRing, next: self.ringChange.nextRing, state: self.ringChange.state,
             members: self.membership.members)

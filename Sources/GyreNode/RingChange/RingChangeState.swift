@@ -203,6 +203,8 @@ struct RingChangeState {
     var takeover = Takeover()
     /// The progress of this node's takeover; nil if it has none.
     var completion: TakeoverCompletion?
+    /// A hash of the bucket properties and the ring for which the smallest W was last published.
+    var writesBasis: UInt64?
     var storedTakeovers = StoredTakeovers()
     /// Whether the store of the cluster's only member has lost the ring.
     var isLost = false

@@ -267,6 +267,7 @@ extension Node {
         self.continueSync()
         self.watchFetches()
         self.continueChange()
+        self.publishBucketWrites()
         self.continueTakeover()
         self.proposeChangeIfDue(random: &random)
         self.continueHandovers()

@@ -97,6 +97,7 @@ extension Node {
         let me = self.membership.me
         if me.state == .leaving { return "leaving" }
         if self.repairs.mustRebuild { return "rebuilding its data" }
+        if self.ringChange.whoActs(for: me.node) != me.node { return "being replaced" }
         let owners = self.baseOwners.map(\.node)
         guard !owners.contains(self.me) else { return nil }
         // An owner whose record has not arrived yet may have this node's name.

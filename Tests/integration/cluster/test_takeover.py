@@ -120,6 +120,34 @@ def test_a_node_that_may_have_the_only_copy_of_a_write_is_not_replaced(cluster):
     until(lambda: new.gyre("get", "cart", "--raw", "--r=all", code=None).stdout == "apples", "the write is kept")
 
 
+def test_raising_w_does_not_make_a_dead_node_replaceable(cluster):
+    nodes = start(cluster, 3, replace_after="1ms")
+    nodes[0].gyre("bucket", "set", "fast", "w=1")
+    until(lambda: all(node.json("bucket", "show", "fast")["w"] == 1 for node in nodes), "all nodes know the bucket")
+    stop(nodes, nodes[2])
+    nodes[0].gyre("bucket", "set", "fast", "w=2")
+    waits(nodes.add(wait=False), "n3 may have the only copy of a write")
+    assert "--force" in nodes[0].gyre("remove", "n3", code=64).stderr
+
+
+def test_removing_a_node_that_died_during_its_takeover_spares_the_old_one(cluster):
+    nodes = start(cluster, 5)
+    old, blocker = nodes[3], nodes[4]
+    new = nodes.add(hold=True, wait=False)
+    until(lambda: new.http("GET", "/readyz").status == 200 and all(new.name in members(node) for node in nodes), "it is a member")
+    stop(nodes, old, blocker)
+    new.gyre("replace", old.name, "--with", new.name)
+    until(lambda: all(members(node)[new.name]["keys"] for node in nodes[:3]), "the new node copies the keys")
+    stop(nodes, new)
+    for node in old, blocker:
+        node.start()
+    until(lambda: any("gives its position back" in text for text in nodes[0].json("status")["problems"]), "status explains")
+    until(lambda: old.http("GET", "/readyz").status == 503, "the old node is not ready")
+    assert "would be removed too" in nodes[0].gyre("remove", new.name, code=64).stderr
+    new.start()
+    until(lambda: not replaced_id(new), "the position is given back")
+
+
 @pytest.mark.parametrize(
     ("count", "options", "reason"),
     [
