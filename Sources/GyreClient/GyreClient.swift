@@ -162,7 +162,7 @@ public final class GyreClient: Sendable {
     ) async throws(GyreError) -> WriteResult {
         let time = self.time(options.timeout)
         let quorums = WriteQuorums(reads: options.reads, writes: options.writes)
-        let (seen, readBelowQuorum) = try await self.seen(
+        let (seen, readBelowQuorum, _) = try await self.seen(
             options.mode, of: name, quorums, isDelete: false, within: time)
         let metadata = try Self.metadata(options.contentType, options.metadata)
         var request = PutRequest(
@@ -217,13 +217,17 @@ public final class GyreClient: Sendable {
     package func delete(_ name: ObjectName, options: DeleteOptions) async throws(GyreError) -> WriteResult {
         let time = self.time(options.timeout)
         let quorums = WriteQuorums(reads: options.reads, writes: options.writes)
-        let (seen, readBelowQuorum) = try await self.seen(
+        let (seen, readBelowQuorum, isMerged) = try await self.seen(
             options.mode, of: name, quorums, isDelete: true, within: time)
-        let request = DeleteRequest(
-            id: self.requests.next(), name: name, seen: seen, writes: options.writes.size,
-            primaryWrites: options.primaryWrites.size
-        )
-        var result = try Self.writeResult(await self.call(.delete(request), within: time), of: name)
+        func delete(_ seen: Seen) async throws(GyreError) -> WriteResult {
+            let request = DeleteRequest(
+                id: self.requests.next(), name: name, seen: seen, writes: options.writes.size,
+                primaryWrites: options.primaryWrites.size)
+            return try Self.writeResult(await self.call(.delete(request), within: time), of: name)
+        }
+        var result = try await delete(seen)
+        // A change since the read has copied the old contents into a version that the context does not cover.
+        if isMerged { result = try await delete(.overwrite) }
         result.readBelowQuorum = readBelowQuorum
         return result
     }
@@ -292,14 +296,16 @@ public final class GyreClient: Sendable {
         return try result.get()
     }
 
+    /// Determines what a write supersedes. `isMerged` is true if it was read from a counter or collection that is not
+    /// strict.
     private func seen(
         _ mode: WriteMode, of name: ObjectName, _ quorums: WriteQuorums, isDelete: Bool,
         within time: CallTime
-    ) async throws(GyreError) -> (seen: Seen, readBelowQuorum: Bool) {
+    ) async throws(GyreError) -> (seen: Seen, readBelowQuorum: Bool, isMerged: Bool) {
         switch mode {
-        case .overwrite: return (.overwrite, false)
-        case .blind: return (.blind, false)
-        case .given(let context): return (.given(try context.vector(for: name)), false)
+        case .overwrite: return (.overwrite, false, false)
+        case .blind: return (.blind, false, false)
+        case .given(let context): return (.given(try context.vector(for: name)), false, false)
         case .readFirst:
             let request = GetRequest(name: name, reads: .quorum, headOnly: true)
             let read = try await self.readBeforeWrite(request, quorums, within: time)
@@ -309,9 +315,10 @@ public final class GyreClient: Sendable {
             // visible, and a collection may be too large to remain as a sibling. A delete must also remove a failed
             // write that this read missed, but that the node finds after locking the key.
             let mustReplaceAll = isDelete || versions.contains { $0.collectionKind != nil }
-            guard mustReplaceAll, !read.readBelowQuorum else { return (.given(context), read.readBelowQuorum) }
+            guard mustReplaceAll, !read.readBelowQuorum else { return (.given(context), read.readBelowQuorum, false) }
             let bucket = try await self.bucket(of: name, within: time)
-            return (bucket.isStrict ? .overwrite : .given(context), false)
+            if bucket.isStrict { return (.overwrite, false, false) }
+            return (.given(context), false, versions.contains { !$0.isPlain })
         }
     }
 
