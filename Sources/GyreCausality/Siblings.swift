@@ -112,7 +112,7 @@ package struct Siblings: Hashable, Sendable {
     package func showingLatest() -> Siblings {
         guard self.versions.count > 1, let latest = self.versions.max(by: { ($0.time, $0.dot) < ($1.time, $1.dot) })
         else { return self }
-        return self.followsRules ? self.merged(at: .ended) : self.with(versions: [latest])
+        return self.followsRules ? self.merged(at: .ended, keepsSiblings: true) : self.with(versions: [latest])
     }
 
     /// A copy with empty values. The context, dots, timestamps and metadata are kept.

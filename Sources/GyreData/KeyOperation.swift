@@ -27,6 +27,7 @@ extension KeyOperation {
         rule: SealingRule = SealingRule()
     ) throws(Failure) -> KeyOutcome {
         if let objection = self.objection { throw objection }
+        guard key.stored?.siblings.count ?? 0 <= 1 else { throw .unresolvedSiblings }
         switch self {
         case .increment(let amount):
             return .incremented(sum: try Failure.on { () throws(KeyError) in try key.increment(by: amount) })

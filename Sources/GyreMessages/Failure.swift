@@ -54,6 +54,10 @@ extension Failure {
         if case .failed(let failure) = response { self = failure } else { self = .unexpectedResponse }
     }
 
+    /// The refusal to change a counter or collection whose key has several siblings.
+    package static let unresolvedSiblings = Failure.badRequest(
+        "the key has siblings, which this change would replace; read the key, and then put or delete it")
+
     /// Why a `TransactionRequest` has failed; nil if it has not.
     package static func of(_ response: ClientResponse) -> Failure? {
         if case .stored = response { nil } else { Failure(response) }

@@ -32,17 +32,19 @@ extension WriteRequest {
 
     /// Like `asPut`, for a writer that has first read the siblings `read`. The put gets a later timestamp than those
     /// siblings, and inherits state from the ones that it supersedes (`Heads.prepare`).
-    package func prepared(after read: Siblings, readAt time: WallTime, now: WallTime, birth: HybridTime) -> PutRequest {
+    package func prepared(
+        after read: Siblings, readAt time: WallTime, now: WallTime, birth: HybridTime, keepsSiblings: Bool = false
+    ) -> PutRequest {
         var put = self.asPut
         let context =
             if case .given(let given) = put.seen { given } else {
                 put.seen == .overwrite ? read.context : VersionVector()
             }
-        var heads = Heads(read.versions, at: time)
+        var heads = Heads(read.versions, at: time, keepsSiblings: keepsSiblings)
         let date =
             put.time.map { max($0, heads.latest?.next ?? .zero) } ?? HybridTime(afterReading: heads.latest, at: now)
         if !context.descends(from: read.context) {
-            heads = Heads(read.versions.filter { context.covers($0.dot) }, at: time)
+            heads = Heads(read.versions.filter { context.covers($0.dot) }, at: time, keepsSiblings: keepsSiblings)
         }
         (put.time, put.seen) = (date, .given(context))
         heads.prepare(&put.metadata, &put.value, context: context, date: date, birth: birth)

@@ -108,11 +108,19 @@ package enum RecordRules {
             if let collecting, case .present(let record) = stored, record.hasExpiry {
                 siblings = siblings.withoutExpiredPlainValues(at: collecting)
             }
+            if collecting != nil, seen == .overwrite, version.metadata.increment != nil, siblings.versions.count > 1,
+                siblings.kept(at: now).versions.count > 1
+            {
+                return RecordDecision(.refused(.hasSiblings))
+            }
             // Garbage collection never removes a busy key's expired siblings, so let a `SET` supersede them.
             if byRules, siblings.versions.count >= Siblings.siblingsMax, version.isSet { seen = .overwrite }
             byRules = byRules || version.isPlain && !version.metadata.carriesRead && siblings.followsRules
             if byRules {
-                guard let storedVersion = siblings.stored(version, seen: seen, at: now, isDated: isDated) else {
+                guard
+                    let storedVersion = siblings.stored(
+                        version, seen: seen, at: now, isDated: isDated, keepsSiblings: collecting != nil)
+                else {
                     if let proposal, !siblings.isEmpty {
                         return self.unchanged(siblings, under: proposal, stored, name: name)
                     }
@@ -153,7 +161,7 @@ package enum RecordRules {
         case .delete(let seen, let now, let marker):
             // A context without room for the marker's dot must not prevent the delete.
             if var marker, siblings.needsDeleteMarker(seen: seen), self.fit(&marker, into: siblings.context) {
-                let put = Update.put(marker, seen: seen, ifAbsent: false, now: now, byRules: true)
+                let put = Update.put(marker, seen: seen, ifAbsent: false, now: now, collecting: .ended, byRules: true)
                 return self.updateDecoded(stored, put, name: name)
             }
             let before = siblings

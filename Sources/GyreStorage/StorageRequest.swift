@@ -29,7 +29,7 @@ package enum Update: Sendable {
     /// Adds a version with a new dot.
     ///
     /// - `ifAbsent`: the put is refused if any sibling is live at `now`.
-    /// - `collecting`: plain values that expired before this time are removed too. If nil, they are left to `collect`.
+    /// - `collecting`: set if the bucket keeps siblings. Plain values that expired before this time are removed too.
     /// - `isDated`: the caller chose the timestamp. Otherwise it is advanced past those of all stored versions.
     /// - `byRules`: the put follows the merge rules (`Heads`). A plain value beside a counter or collection always does.
     /// - `skipsClientLimits`: the sibling limits for clients do not apply, so that a restore can write a merged record.
@@ -313,6 +313,8 @@ package enum StorageRefusal: Hashable, Sendable {
     case superseded(wasSeen: Bool)
     /// One more sibling would exceed the limit for new client data.
     case tooManySiblings(limit: Int)
+    /// An increment without a lock would replace siblings that its writer has not seen.
+    case hasSiblings
     /// Several siblings would make the record longer than `limit` bytes.
     case recordTooLarge(limit: Int)
     /// The stored hints have reached their size limit. Hints are never dropped to make room.

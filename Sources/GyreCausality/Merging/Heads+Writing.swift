@@ -133,11 +133,16 @@ extension Heads {
 extension Siblings {
     /// The version to store for a put next to these siblings. A put that is not prepared yet is prepared here, from the
     /// local versions that it supersedes. Returns nil for a delete that has nothing to remove.
-    package func stored(_ put: Version, seen: Seen, at now: WallTime, isDated: Bool) -> Version? {
+    package func stored(_ put: Version, seen: Seen, at now: WallTime, isDated: Bool, keepsSiblings: Bool = false)
+        -> Version?
+    {
         if put.metadata.isEmpty, self.versions.isEmpty, !isDated { return put }
         var (metadata, value, time, intent) = (put.metadata, put.value, put.time, put.metadata.intent)
         if intent?.has(.prepared) != true {
-            let (covered, all) = (self.versions.filter { seen.covers($0.dot) }, Heads(self.versions, at: now))
+            let (covered, all) = (
+                self.versions.filter { seen.covers($0.dot) },
+                Heads(self.versions, at: now, keepsSiblings: keepsSiblings)
+            )
             let context =
                 if case .given(let given) = seen { given } else { seen == .overwrite ? self.context : VersionVector() }
             if metadata.isEnding {
@@ -146,7 +151,8 @@ extension Siblings {
                 // This owner missed a write, possibly of a collection. Make `prepare` store the delete's context.
                 if !isKnown { metadata = metadata.replacing([.seen], by: [(.seen, ByteBuffer())]) }
             }
-            let heads = covered.count == self.versions.count ? all : Heads(covered, at: now)
+            let heads =
+                covered.count == self.versions.count ? all : Heads(covered, at: now, keepsSiblings: keepsSiblings)
             if !isDated { time = max(time, all.latest?.next ?? .zero) }
             var date = time
             // A restored version keeps its original time for display, but merges as if written now. Otherwise a delete

@@ -49,10 +49,12 @@ package struct Heads {
     private(set) var lifetime: Lifetime?
     private(set) var end = UInt64.max
 
-    /// Evaluates `versions`, whose values may be omitted.
-    package init(_ versions: [Version], at now: WallTime) {
+    /// Evaluates `versions`, whose values may be omitted. With `keepsSiblings`, a `SET` whose value has been deleted
+    /// does not replace concurrent writes.
+    package init(_ versions: [Version], at now: WallTime, keepsSiblings: Bool = false) {
         self.all = (versions.count > 1 ? Self.withoutDeleted(versions) : versions).map(Head.init)
-        if self.all.count > 1 { self.endOutdated() }
+        let livingBase = keepsSiblings && self.all.count > 1 ? self.latestLivingBase : nil
+        if self.all.count > 1 { self.endOutdated(after: keepsSiblings ? livingBase : self.latestBase) }
         let standing = self.all.count > 1 ? self.all.filter(\.isLive) : []
         for index in self.all.indices {
             var giver = (
@@ -81,6 +83,11 @@ package struct Heads {
             (self.lifetime, self.kind) = (lifetime, self.all[index].kind)
         }
         guard self.all.count > 1, self.kind == nil else { return }
+        if let livingBase, self.counter.base?.dot != livingBase.dot,
+            self.all.contains(where: { $0.isLive && $0.counter.base == livingBase })
+        {
+            self.counter.base = livingBase
+        }
         if self.counter.value == nil, self.carrier == nil { self.counter.forgetBase() }
         if self.counter.livingBase == nil, !self.counter.hasIncrements { self.lifetime = nil }
     }
@@ -98,9 +105,18 @@ package struct Heads {
         return remaining
     }
 
-    /// Marks siblings as dead if they precede the latest `SET`, or differ in type from the latest live sibling.
-    private mutating func endOutdated() {
-        if let set = self.all.compactMap(\.counter.base).max(by: { $1.isLater(than: $0) }) {
+    private var latestBase: Counter.Base? { self.all.compactMap(\.counter.base).max { $1.isLater(than: $0) } }
+
+    /// The latest `SET` whose value a live sibling still has, and no other one has deleted.
+    private var latestLivingBase: Counter.Base? {
+        let deleted = self.all.compactMap(\.counter.base).filter(\.isOver).map(\.dot)
+        return self.all.filter(\.isLive).compactMap(\.counter.livingBase).filter { !deleted.contains($0.dot) }
+            .max { $1.isLater(than: $0) }
+    }
+
+    /// Marks siblings as dead if they precede `set`, or differ in type from the latest live sibling.
+    private mutating func endOutdated(after set: Counter.Base?) {
+        if let set {
             for index in self.all.indices where self.all[index].isEnded(by: set) { self.all[index].isLive = false }
         }
         let latest = self.all.filter(\.isLive).max {
@@ -215,9 +231,8 @@ package struct Heads {
 extension Siblings {
     /// A record with the same context, in which the siblings are merged into the one version that a reader sees, if
     /// any.
-    package func merged(at now: WallTime, hiddenNumbers: Bool = false) -> Siblings {
-        Siblings(
-            context: self.context,
-            sorted: Heads(self.versions, at: now).shown(hiddenNumbers: hiddenNumbers).map { [$0] } ?? [])
+    package func merged(at now: WallTime, hiddenNumbers: Bool = false, keepsSiblings: Bool = false) -> Siblings {
+        let shown = Heads(self.versions, at: now, keepsSiblings: keepsSiblings).shown(hiddenNumbers: hiddenNumbers)
+        return Siblings(context: self.context, sorted: shown.map { [$0] } ?? [])
     }
 }

@@ -30,33 +30,46 @@ extension Siblings {
     /// Whether any version is a counter or a collection, or has replaced or deleted one.
     package var followsRules: Bool { self.versions.contains(where: \.metadata.followsRules) }
 
-    /// The types of the counters and collections among the siblings. Nil stands for a counter.
-    private var mergedTypes: [Collection.Kind?] {
-        var types: [Collection.Kind?] = []
-        for version in self.versions where !version.isPlain && !version.metadata.isEnding {
-            if !types.contains(version.collectionKind) { types.append(version.collectionKind) }
-        }
-        return types
+    /// The versions of one kind can be merged into one value.
+    private enum Kind: Equatable {
+        case collection(Collection.Kind)
+        /// A counter that builds on the put with this dot, or on none. Concurrent puts stay siblings even then.
+        case counter(base: Dot?)
     }
 
-    /// The siblings that a reader sees: each plain value, and one merged value for each other type.
+    /// The kind of each version; nil for a plain value or a delete marker.
+    private var kinds: [Kind?] {
+        let bases = self.versions.map { $0.isPlain ? nil : Counter($0).base }
+        return zip(self.versions, bases).map { version, base in
+            guard !version.isPlain, !version.metadata.isEnding else { return nil }
+            if let kind = version.collectionKind { return .collection(kind) }
+            let isDeleted = bases.contains { $0?.dot == base?.dot && $0?.isOver == true }
+            return .counter(base: isDeleted ? nil : base?.dot)
+        }
+    }
+
+    /// The siblings that a reader sees: each plain value, and one merged value for each kind of the others.
     package func kept(at now: WallTime) -> Siblings {
         guard self.versions.count > 1, self.followsRules else { return self.hidingExpired(at: now) }
         var kept = self.versions.filter { $0.isPlain && !$0.isExpired(at: now) }
-        let hasPlainValue = !kept.isEmpty
-        for type in self.mergedTypes {
-            let versions = self.versions.map { !$0.isPlain && $0.collectionKind == type ? $0 : $0.asDeleteMarker }
-            let heads = Heads(versions, at: now)
-            // A plain value does not record the base of the counter that it has replaced, but only the increments.
-            if type == nil, hasPlainValue, !heads.counter.hasIncrements { continue }
+        let kinds = self.kinds
+        let hasConflict = !kept.isEmpty || !Self.areAlike(kinds)
+        for (place, kind) in kinds.enumerated() where kind != nil && !kinds[..<place].contains(kind) {
+            let versions = zip(self.versions, kinds).map { $1 == kind ? $0 : $0.asDeleteMarker }
+            let heads = Heads(versions, at: now, keepsSiblings: true)
+            // A put does not record the base of the counter that it has replaced, but only the increments.
+            if case .counter = kind, hasConflict, !heads.counter.hasIncrements { continue }
             if let merged = heads.shown() { kept.append(merged) }
         }
         return self.with(versions: kept.sorted { $0.dot < $1.dot })
     }
 
     /// Whether one version can replace the siblings without hiding any of them.
-    package var isJoinable: Bool {
-        !self.versions.contains { $0.isPlain && !$0.isEnded } && self.mergedTypes.count <= 1
+    package var isJoinable: Bool { !self.versions.contains { $0.isPlain && !$0.isEnded } && Self.areAlike(self.kinds) }
+
+    private static func areAlike(_ kinds: [Kind?]) -> Bool {
+        let first = kinds.first { $0 != nil } ?? nil
+        return kinds.allSatisfy { $0 == nil || $0 == first }
     }
 
     /// Whether a delete must leave a marker, so that a concurrent change cannot bring the deleted data back. Any integer

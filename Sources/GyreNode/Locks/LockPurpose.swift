@@ -136,7 +136,10 @@ extension Node {
         let siblings = (try? Siblings(encoded: read.record)) ?? Siblings()
         guard self.mayJoin(siblings, in: name.bucket), RecordDigest(of: read.record, name: name) == digest,
             self.believesExpiries(of: siblings),
-            let (metadata, value) = Heads(siblings.versions, at: read.at).settlement
+            let (metadata, value) = Heads(
+                siblings.versions, at: read.at, keepsSiblings: !self.showsOne(in: name.bucket)
+            )
+            .settlement
         else { return self.endLock(index, nil) }
         var put = PutRequest(
             id: self.locks[index].id, name: name, seen: .given(siblings.context), value: value, metadata: metadata)

@@ -26,12 +26,16 @@ extension Node {
             || self.hasAdoptedCurrent && put.metadata.followsRules
     }
 
-    /// The siblings that a reader sees at `wall`. A reader that may write the key back needs one value.
+    /// The siblings that a reader sees at `wall`. A reader that may write a collection back also needs its hidden numbers.
     mutating func shown(_ siblings: Siblings, in bucket: ByteBuffer, at wall: WallTime, toWriter: Bool) -> Siblings {
         guard siblings.versions.count > 1 else { return siblings.hidingExpired(at: wall) }
         if self.showsOne(in: bucket) { return siblings.merged(at: wall, hiddenNumbers: toWriter) }
-        guard toWriter, siblings.followsRules else { return siblings.kept(at: wall) }
-        return siblings.withoutExpiredPlainValues(at: wall).merged(at: wall, hiddenNumbers: self.hasAdoptedCurrent)
+        let kept = siblings.kept(at: wall)
+        guard toWriter, self.hasAdoptedCurrent, kept.versions.count == 1, kept.versions[0].collectionKind != nil
+        else { return kept }
+        let merged = siblings.withoutExpiredPlainValues(at: wall).merged(
+            at: wall, hiddenNumbers: true, keepsSiblings: true)
+        return merged.versions.first?.collectionKind == kept.versions[0].collectionKind ? merged : kept
     }
 
     /// Whether a bucket would have `conflicts=lww` with these properties.
@@ -45,7 +49,8 @@ extension Node {
         -> WriteRequest
     {
         var siblings = (record.readableBytes == 0 ? nil : try? Siblings(encoded: record)) ?? Siblings()
-        if !self.showsOne(in: write.name.bucket) {
+        let keepsSiblings = !self.showsOne(in: write.name.bucket)
+        if keepsSiblings {
             siblings = siblings.withoutExpiredPlainValues(at: time)
             switch write {
             case .delete(let delete):
@@ -58,6 +63,8 @@ extension Node {
             }
         }
         let birth = self.clocks.cluster.date(at: self.now)
-        return .put(write.prepared(after: siblings, readAt: time, now: self.now.wall, birth: birth))
+        return .put(
+            write.prepared(
+                after: siblings, readAt: time, now: self.now.wall, birth: birth, keepsSiblings: keepsSiblings))
     }
 }

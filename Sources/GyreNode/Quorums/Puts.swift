@@ -125,12 +125,12 @@ extension Node {
             mayDelegate: mayDelegate)
     }
 
-    /// The time before which `put` removes expired plain values; nil if it removes none.
+    /// The time before which `put` removes expired plain values; nil in a bucket with `conflicts=lww`.
     private mutating func collectingTime(for put: PutRequest) -> WallTime? {
         if self.showsOne(in: put.name.bucket) { return nil }
         // An increment must build on the value that a reader sees, and not on a later sibling that has expired.
         if put.metadata.increment != nil { return self.now.wall }
-        return self.clocks.watch.isSteady(at: self.now) ? self.collectedBefore(self.now) : nil
+        return self.clocks.watch.isSteady(at: self.now) ? self.collectedBefore(self.now) : .ended
     }
 
     /// Handles the local disk's reply to a coordinated write.
@@ -275,6 +275,7 @@ extension Node {
         case .longContext(let context): return self.delegate(operation, context: context)
         case .contextFull: failure = .fullVectorClock
         case .exists: failure = .exists
+        case .hasSiblings: failure = .unresolvedSiblings
         case .journalChanged, .behind, .outbid, .promised, .superseded: failure = .conflict
         case .prepared: failure = .overloaded
         case .hintsFull:

@@ -29,6 +29,13 @@ struct KeptSiblingsTests {
         INCRBY # 40; SET # a; SET # b; a b
         INCRBY # 40; SET # a; DEL #; a
         INCRBY # 40; SET # a; EXPIRE # 900; a
+        PING; SET # 7, INCRBY # 1000; SET # 20, INCR #; 1007 21
+        PING; INCRBY # 1000; SET # 20, INCR #; 1000 21
+        INCRBY # 40; INCRBY # 1000; SET # 0, INCR #; 1 1000
+        SET # 40; INCRBY # 5; DEL #, INCR #; 6
+        PING; INCRBY # 5; SET # 7, DEL #; 5
+        PING; SET # 7, INCR #; SET # 20, DEL #; 8
+        PING; SADD # x; SET # 7, DEL #, SADD # y; {x y}
         SADD # x; SET # a; SADD # y; a {y}
         SADD # x; SADD # y; SET # a; a {y}
         PING; SADD # x; INCR #; 1 {x}

@@ -1,5 +1,8 @@
 """Counters and collections merge by the same rules in the default bucket, whose plain values stay siblings."""
 
+from concurrent.futures import ThreadPoolExecutor
+from threading import Event
+
 from harness import until
 from harness.regions import Network, wait_for_regions
 
@@ -12,6 +15,39 @@ def values(node, key):
 def members(node, key):
     response = node.http("GET", f"/types/sets/buckets/default/datatypes/{key}")
     return response.status == 200 and response.json()["value"]
+
+
+def test_a_counter_or_collection_replaces_no_siblings(cluster):
+    (node,) = cluster(1, replicas=1)
+    for value in "hello", "2":
+        node.gyre("put", "key", value, "--blind")
+    assert "has siblings" in node.gyre("incr", "key", code=64).stderr
+    assert node.http("POST", "/types/counters/buckets/default/datatypes/key", "1").status == 400
+    assert values(node, "key") == ["2", "hello"]
+    node.gyre("put", "key", "2")
+    assert node.gyre("incr", "key").stdout.strip() == "3"
+
+
+def test_a_busy_counter_is_deleted(cluster):
+    (node,) = cluster(1, replicas=1)
+    path = "/types/counters/buckets/default/datatypes/busy"
+    is_done = Event()
+
+    def increment():
+        while not is_done.is_set():
+            assert node.http("POST", path, "1").status == 204
+
+    with ThreadPoolExecutor() as pool:
+        writers = [pool.submit(increment) for _ in range(4)]
+        try:
+            for _ in range(20):
+                node.gyre("incr", "busy", "--by=1000000000")
+                node.gyre("delete", "busy")
+                assert all(int(value) < 1_000_000_000 for value in values(node, "busy"))
+        finally:
+            is_done.set()
+    for writer in writers:
+        writer.result()
 
 
 def test_a_delete_removes_only_what_it_has_seen(cluster):
