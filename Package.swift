@@ -55,6 +55,15 @@ func module(_ name: String, _ needs: [Target.Dependency], resources: [Resource] 
     .target(name: name, dependencies: needs, resources: resources, swiftSettings: settings)
 }
 
+/// A module on the path of every request. In a release build of the server, other modules can inline and specialize its
+/// functions. Swift does that only for `public` declarations, so these modules do not use `package`.
+func hotModule(_ name: String, _ needs: [Target.Dependency]) -> Target {
+    // Without type layouts, values are copied by specialized code instead of by the runtime.
+    let flags = ["-cross-module-optimization", "-Xfrontend", "-disable-type-layout"]
+    let optimization = SwiftSetting.unsafeFlags(flags, .when(configuration: .release, traits: ["Server"]))
+    return .target(name: name, dependencies: needs, swiftSettings: settings + [optimization])
+}
+
 /// A library that tests and tools share.
 func support(_ name: String, _ needs: [Target.Dependency]) -> Target {
     .target(name: name, dependencies: needs, path: "Tests/Support/\(name)", swiftSettings: settings)
@@ -131,14 +140,14 @@ let package = Package(
             linkerSettings: [":libleveldb.a", ":libsnappy.a", "stdc++"].map { .linkedLibrary($0) }
                 + [.unsafeFlags(wrappedLevelDBFunctions.flatMap { ["-Xlinker", "--wrap=" + $0] }), fastLinker]),
 
-        module("GyreBase", ["CXXHash", nioCore]),
-        module("GyreCausality", ["GyreBase", nioCore]),
-        module("GyreRing", ["GyreBase"]),
-        module("GyreMembership", ["GyreBase"]),
-        module("GyreMerkle", ["GyreBase", nioCore]),
-        module("GyreMessages", ["GyreBase", "GyreCausality", "GyreMembership", "GyreRing", nioCore]),
-        module("GyreStorage", ["GyreBase", "GyreCausality", nioCore]),
-        module(
+        hotModule("GyreBase", ["CXXHash", nioCore]),
+        hotModule("GyreCausality", ["GyreBase", nioCore]),
+        hotModule("GyreRing", ["GyreBase"]),
+        hotModule("GyreMembership", ["GyreBase"]),
+        hotModule("GyreMerkle", ["GyreBase", nioCore]),
+        hotModule("GyreMessages", ["GyreBase", "GyreCausality", "GyreMembership", "GyreRing", nioCore]),
+        hotModule("GyreStorage", ["GyreBase", "GyreCausality", nioCore]),
+        hotModule(
             "GyreNode",
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMerkle", "GyreMessages", "GyreStorage",
@@ -146,14 +155,14 @@ let package = Package(
             ]
         ),
         module("GyreCut", ["GyreBase", "GyreCausality", "GyreMerkle", "GyreMessages", "GyreStorage", nioCore]),
-        module("GyreData", ["GyreBase", "GyreCausality", "GyreMessages", nioCore]),
-        module("GyreRedis", ["GyreBase", "GyreCausality", "GyreData", "GyreMessages", nioCore, realModule]),
+        hotModule("GyreData", ["GyreBase", "GyreCausality", "GyreMessages", nioCore]),
+        hotModule("GyreRedis", ["GyreBase", "GyreCausality", "GyreData", "GyreMessages", nioCore, realModule]),
         module("GyreInquiries", ["GyreBase", "GyreMessages", nioCore]),
-        module("GyreWire", ["GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", nioCore]),
-        module(
+        hotModule("GyreWire", ["GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", nioCore]),
+        hotModule(
             "GyreLevelDB",
             ["CLevelDB", "CLevelLog", "GyreBase", "GyreCausality", "GyreStorage", "GyreSystem", nioCore, nioLocks]),
-        module(
+        hotModule(
             "GyreServer",
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreStorage",
@@ -175,7 +184,7 @@ let package = Package(
             ]
         ),
         module("GyreSockets", [nioCore]),
-        module("GyreSystem", ["GyreBase"]),
+        hotModule("GyreSystem", ["GyreBase"]),
         module("GyreTLS", ["GyreSystem", nioSSL, nioTLS, nioCore]),
         module(
             "GyreSecurity",

@@ -4,6 +4,7 @@ import argparse
 import itertools
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import partial
 from pathlib import Path
 
 from support.callgrind import CountedCluster
@@ -22,8 +23,9 @@ class Case:
     name: str
     title: str
     # Returns the commands of one operation. Each number from the iterator gives a key or a value that differs from the last.
-    commands: Callable[[Iterator[int]], list[Command]]
-    # The case fails above this number of instructions, which is about 5% more than was last measured.
+    # A string names a workload of `gyre bench` instead.
+    commands: Callable[[Iterator[int]], list[Command]] | str
+    # The case fails above this number of instructions.
     budget: int
     pipeline: int = 1
     nodes: int = 3
@@ -54,16 +56,22 @@ def transaction(numbers: Iterator[int]) -> list[Command]:
     return [["MULTI"], *increment(numbers), *increment(numbers), ["EXEC"]]
 
 
+# The second term of a budget is the cost of storing the origin of a value, which flushes need.
 CASES = [
-    Case("SET", "`SET`", set_string, 106_000),
-    Case("GET", "`GET`", get_string, 39_000),
-    Case("INCR", "`INCR`", increment, 233_000),
-    Case("HSET", "`HSET`", set_field, 252_000),
-    Case("EXEC", "`MULTI`/`EXEC` with two `INCR`s", transaction, 715_000),
-    Case("GET16", "`GET`, pipelines of 16", get_string, 36_000, pipeline=16),
-    Case("SET16", "`SET`, pipelines of 16", set_string, 227_000, pipeline=16),
-    Case("HSET16", "`HSET`, pipelines of 16", set_field, 294_000, pipeline=16),
-    Case("INCR1", "`INCR` on one node", increment, 145_000, nodes=1),
+    Case("put", "`gyre bench` put", "put", 78_000),
+    Case("get", "`gyre bench` get", "get", 17_000),
+    Case("SET", "`SET`", set_string, 95_000),
+    Case("GET", "`GET`", get_string, 27_000),
+    Case("INCR", "`INCR`", increment, 170_000 + 6_000),
+    Case("HSET", "`HSET`", set_field, 193_000 + 4_000),
+    Case("EXEC", "`MULTI`/`EXEC` with two `INCR`s", transaction, 555_000 + 12_000),
+    Case("GET16", "`GET`, pipelines of 16", get_string, 22_000, pipeline=16),
+    Case("SET16", "`SET`, pipelines of 16", set_string, 172_000, pipeline=16),
+    Case("HSET16", "`HSET`, pipelines of 16", set_field, 237_000, pipeline=16),
+    Case("INCR1", "`INCR` on one node", increment, 98_000 + 3_000, nodes=1),
+    Case("SET5", "`SET` on five nodes", set_string, 999_000, nodes=5),
+    Case("GET5", "`GET` on five nodes", get_string, 999_000, nodes=5),
+    Case("INCR5", "`INCR` on five nodes", increment, 999_000, nodes=5),
 ]
 
 
@@ -93,6 +101,11 @@ class Lockstep:
                     assert not is_error(reply), f"{command}: {reply}"
 
 
+def bench(cluster: CountedCluster, workload: str, count: int) -> None:
+    options = [f"--workload={workload}", f"--keys={KEY_COUNT}", f"--ops={count}", "--no-load", "--overwrite", "--timeout=120s"]
+    cluster.nodes[0].gyre("bench", *options)
+
+
 def count_cases(rig: Rig, program: str, cases: list[Case], profiles: Path | None) -> dict[str, tuple[float, float]]:
     """Returns the instructions and the allocations per operation of cases that have the same number of nodes."""
     cluster = CountedCluster(rig, program, cases[0].nodes)
@@ -100,16 +113,24 @@ def count_cases(rig: Rig, program: str, cases: list[Case], profiles: Path | None
     clients = Lockstep([nodes[number % len(nodes)].client(timeout=120) for number in range(CLIENT_COUNT)])
     for commands in (set_string, increment, set_field):
         clients.run(commands, 3 * KEY_COUNT + CLIENT_COUNT)
+    if any(isinstance(case.commands, str) for case in cases):
+        bench(cluster, "put", 8 * KEY_COUNT)
+
+    def run(case: Case, count: int) -> None:
+        if isinstance(case.commands, str):
+            bench(cluster, case.commands, count)
+        else:
+            clients.run(case.commands, count, case.pipeline)
+
     cluster.begin_counting()
     results = {}
     for case in cases:
         # The first use of a code path includes one-time work, such as the instantiation of generic types.
-        clients.run(case.commands, 2 * CLIENT_COUNT * case.pipeline, case.pipeline)
-        counts = cluster.count(
-            lambda case=case: clients.run(case.commands, COUNTED_COMMANDS, case.pipeline),  # type: ignore[misc]
-            keep_as=profiles / case.name if profiles else None,
-        )
-        results[case.name] = (counts.instructions / COUNTED_COMMANDS, counts.allocations / COUNTED_COMMANDS)
+        run(case, 2 * CLIENT_COUNT * case.pipeline)
+        # More operations dilute the connection setup of `gyre bench`.
+        count = COUNTED_COMMANDS * (4 if isinstance(case.commands, str) else 1)
+        counts = cluster.count(partial(run, case, count), keep_as=profiles / case.name if profiles else None)
+        results[case.name] = (counts.instructions / count, counts.allocations / count)
     nodes.kill()
     return results
 

@@ -21,14 +21,11 @@ uint64_t word(const char *bytes) {
     return value;
 }
 
-}  // namespace
-
-extern "C" int __wrap__ZNK7leveldb21InternalKeyComparator7CompareERKNS_5SliceES3_(
-    const void *, const leveldb::Slice &a, const leveldb::Slice &b) {
+// Compares two keys whose first `offset` bytes are equal.
+__attribute__((noinline)) int compare(const leveldb::Slice &a, const leveldb::Slice &b, size_t offset) {
     const size_t a_bytes = a.size() - kTrailerBytes;
     const size_t b_bytes = b.size() - kTrailerBytes;
     const size_t common = std::min(a_bytes, b_bytes);
-    size_t offset = 0;
     for (; offset + sizeof(uint64_t) <= common; offset += sizeof(uint64_t)) {
         const uint64_t x = word(a.data() + offset);
         const uint64_t y = word(b.data() + offset);
@@ -44,4 +41,18 @@ extern "C" int __wrap__ZNK7leveldb21InternalKeyComparator7CompareERKNS_5SliceES3
     const uint64_t b_trailer = le64toh(word(b.data() + b_bytes));
     if (a_trailer == b_trailer) return 0;
     return a_trailer > b_trailer ? -1 : 1;
+}
+
+}  // namespace
+
+extern "C" int __wrap__ZNK7leveldb21InternalKeyComparator7CompareERKNS_5SliceES3_(
+    const void *, const leveldb::Slice &a, const leveldb::Slice &b) {
+    // Most keys differ in their first word. The rest is a separate function, so that this part saves no registers.
+    if (std::min(a.size(), b.size()) >= kTrailerBytes + sizeof(uint64_t)) {
+        const uint64_t x = word(a.data());
+        const uint64_t y = word(b.data());
+        if (x != y) return be64toh(x) < be64toh(y) ? -1 : 1;
+        return compare(a, b, sizeof(uint64_t));
+    }
+    return compare(a, b, 0);
 }

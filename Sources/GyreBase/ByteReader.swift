@@ -70,8 +70,14 @@ package struct ByteReader {
     mutating func readRestOfVarint(after first: UInt8) throws(DecodeError) -> UInt64 {
         var value = UInt64(first & 0x7F)
         var shift: UInt64 = 7
+        // Local copies stay in registers.
+        let bytes = self.bytes
+        var offset = self.offset
+        defer { self.offset = offset }
         while true {
-            let byte = try self.readFixed(as: UInt8.self)
+            guard offset < bytes.count else { throw .truncated }
+            let byte = bytes[offset]
+            offset &+= 1
             if shift == 63, byte > 1 { throw .malformedInteger }
             value |= UInt64(byte & 0x7F) &<< shift
             if byte < 0x80 {

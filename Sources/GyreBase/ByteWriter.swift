@@ -11,7 +11,7 @@ package struct ByteWriter: ~Copyable {
     /// The entire storage of `buffer`, addressed by the same indices.
     @usableFromInline var memory: UnsafeMutableRawBufferPointer
     /// Where the next byte goes, as an index of the buffer.
-    @usableFromInline package internal(set) var writerIndex: Int
+    @usableFromInline package var writerIndex: Int
     /// The buffers that precede `buffer` in the output. Nil unless the writer was created by `inParts`.
     private var parts: [ByteBuffer]?
 
@@ -125,6 +125,12 @@ package struct ByteWriter: ~Copyable {
         self.writerIndex &+= 8
     }
 
+    /// Overwrites the byte at `index`, which must already be written.
+    package mutating func setInteger(_ value: UInt8, at index: Int) {
+        precondition(index >= self.buffer.readerIndex && index < self.writerIndex, "over what was appended")
+        self.memory[index] = value
+    }
+
     /// Overwrites the four bytes at `index`, which must already be written, with a big-endian value.
     package mutating func setInteger(_ value: UInt32, at index: Int) {
         precondition(index >= self.buffer.readerIndex && index + 4 <= self.writerIndex, "over what was appended")
@@ -179,12 +185,15 @@ package struct ByteWriter: ~Copyable {
 
     /// Like `writeCounted(_:)`, for raw bytes.
     package mutating func writeCounted(raw bytes: UnsafeRawBufferPointer) {
-        if bytes.count < 0x80 {
-            self.writeInteger(UInt8(truncatingIfNeeded: bytes.count))
-        } else {
+        guard bytes.count < 0x80, let start = bytes.baseAddress else {
             self.writeVarint(UInt64(bytes.count))
+            return self.writeBytes(bytes)
         }
-        self.writeBytes(bytes)
+        self.reserveCapacity(minimumWritableBytes: bytes.count &+ 1)
+        let index = self.writerIndex
+        self.writerIndex = index &+ 1 &+ bytes.count
+        self.memory[index] = UInt8(truncatingIfNeeded: bytes.count)
+        self.memory.baseAddress?.advanced(by: index &+ 1).copyMemory(from: start, byteCount: bytes.count)
     }
 
     /// Appends the UTF-8 length of `text` as a varint, then the UTF-8 bytes.
@@ -197,6 +206,9 @@ package struct ByteWriter: ~Copyable {
     package func copy(to other: inout ByteBuffer) {
         other.writeBytes(UnsafeRawBufferPointer(rebasing: self.memory[self.buffer.readerIndex..<self.writerIndex]))
     }
+
+    /// A copy of what was written from `index` on.
+    package func bytes(from index: Int) -> [UInt8] { Array(self.memory[index..<self.writerIndex]) }
 
     /// The hash of what was written from `index` on, under `seed`.
     package func xxh3(from index: Int, seed: UInt64 = 0) -> UInt64 {

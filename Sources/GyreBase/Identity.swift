@@ -1,6 +1,10 @@
 /// A point in the 64-bit space that keys and virtual nodes are hashed to (Dynamo §4.2).
 @usableFromInline
 package struct Token: Hashable, Comparable, Sendable, CustomStringConvertible {
+    // swift-format-ignore: NoLeadingUnderscores
+    /// The hash function that `Set` and `Dictionary` call.
+    package func _rawHashValue(seed: Int) -> Int { tableHash(self.rawValue, seed: seed) }
+
     /// The position, 0 to 2^64 − 1, clockwise.
     @usableFromInline package let rawValue: UInt64
 

@@ -53,6 +53,21 @@ enum ControlField: UInt8 {
         }
     }
 
+    var nameBytes: UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(start: self.name.utf8Start, count: self.name.utf8CodeUnitCount)
+    }
+
+    /// Whether this is the field's name. Every name has 4 to 8 bytes, so its first and last four bytes cover it.
+    @inline(__always)
+    func hasName(_ other: UnsafeRawBufferPointer) -> Bool {
+        let name = self.nameBytes
+        func isEqual(at offset: Int) -> Bool {
+            name.loadUnaligned(fromByteOffset: offset, as: UInt32.self)
+                == other.loadUnaligned(fromByteOffset: offset, as: UInt32.self)
+        }
+        return other.count == name.count && isEqual(at: 0) && isEqual(at: name.count &- 4)
+    }
+
     /// The field's bit in a set of fields.
     var bit: UInt16 { 1 &<< UInt16(self.rawValue) }
 
@@ -72,7 +87,7 @@ enum ControlField: UInt8 {
         case UInt8(ascii: "t"): self = name.count == 5 ? .trim : .tally
         default: return nil
         }
-        guard name.isEqual(to: self.name) else { return nil }
+        guard self.hasName(name) else { return nil }
     }
 }
 
@@ -86,14 +101,17 @@ extension VersionMetadata {
         self.hasControls ? self.fields.filter { !Self.isControl($0) } : self.fields
     }
 
-    /// Whether the client's fields exceed `fieldsMax`. The size check is a shortcut, since a field takes at least two
-    /// bytes.
+    /// Whether the client's fields exceed `fieldsMax`.
     package var hasTooManyFields: Bool {
-        self.encodedBytesMax > 2 * Self.fieldsMax && self.shownFields.count > Self.fieldsMax
+        self.walk { $0.fieldCount } ?? 0 > Self.fieldsMax && self.shownFields.count > Self.fieldsMax
     }
 
     /// Whether this is the metadata of a put that deletes its key.
     package var isEnding: Bool { self.has(.end) }
+    /// Whether the put stores a client's whole value: it is no delete, journal entry or replay from another region.
+    package var isWholeValue: Bool {
+        !self.isEnding && !self.has(.appends) && !self.has(.trim) && !self.has(.lifetime)
+    }
     /// The amount that the put adds to a counter, or nil if it is not an increment.
     package var increment: Int64? { self.control(.addition).flatMap { $0.getInteger(at: $0.readerIndex) } }
 
@@ -108,13 +126,13 @@ extension VersionMetadata {
 
     /// The value of a control field. A long value is stored in several fields of the same name, which are concatenated.
     @inline(__always)
-    func control(_ field: ControlField) -> ByteBuffer? { self.has(field) ? self.value(named: field.name) : nil }
+    func control(_ field: ControlField) -> ByteBuffer? { self.has(field) ? self.value(of: field) : nil }
 
-    private func value(named wanted: StaticString) -> ByteBuffer? {
+    private func value(of field: ControlField) -> ByteBuffer? {
         self.walk { walk in
             var found: ByteBuffer?
             while let (name, value) = walk.next() {
-                guard walk[name].isEqual(to: wanted) else { continue }
+                guard field.hasName(walk[name]) else { continue }
                 if found?.writeBytes(walk[value]) == nil { found = self.slice(value) }
             }
             return found
@@ -127,45 +145,11 @@ extension VersionMetadata {
     /// A copy in which `controls` replace the control fields `old`, or all control fields if `old` is nil.
     func replacing(_ old: [ControlField]?, by controls: [(ControlField, ByteBuffer)]) -> VersionMetadata {
         if self.isEmpty, controls.isEmpty { return self }
-        let pieceBytes = Self.fieldBytesMax - 16
-        let added = controls.reduce(0) { $0 + max(0, $1.1.readableBytes - 1) / pieceBytes + 1 }
-        guard added <= Self.storedFieldsMax else { return self.with([]) }
-        let replaced = old?.reduce(0 as UInt16) { $0 | $1.bit }
-        func stays(_ name: Range<Int>, _ walk: Walk) -> Bool {
-            guard walk[name].first == 0 else { return true }
-            guard let replaced else { return false }
-            return (ControlField(named: walk[name])?.bit ?? 0) & replaced == 0
-        }
-        let addedBytes = controls.reduce(added * 12) { $0 + $1.1.readableBytes }
-        // The writer needs ten spare bytes to append a varint.
-        var writer = ByteWriter(capacity: self.encodedBytesMax + addedBytes + 10)
-        if self.isEmpty { writer.writeInteger(UInt16(added)) }
-        self.walk { walk -> Void? in
-            var (ahead, count) = (walk, added)
-            while let (name, _) = ahead.next() { if stays(name, ahead) { count += 1 } }
-            writer.writeCounted(raw: walk[walk.type])
-            writer.writeVarint(UInt64(min(count, Self.storedFieldsMax)))
-            while let (name, value) = walk.next() {
-                guard stays(name, walk) else { continue }
-                count -= 1
-                guard count < Self.storedFieldsMax else { continue }
-                writer.writeCounted(raw: walk[name])
-                writer.writeCounted(raw: walk[value])
-            }
-            return nil
-        }
-        for (field, value) in controls {
-            value.withUnsafeReadableBytes { bytes in
-                for start in stride(from: 0, to: max(1, bytes.count), by: pieceBytes) {
-                    writer.writeCounted(
-                        raw: UnsafeRawBufferPointer(start: field.name.utf8Start, count: field.name.utf8CodeUnitCount))
-                    writer.writeCounted(raw: UnsafeRawBufferPointer(rebasing: bytes[start...].prefix(pieceBytes)))
-                }
-            }
-        }
-        let metadata = VersionMetadata(encoded: writer.finish())
-        invariant(controls.allSatisfy { metadata.has($0.0) }, "the name of a control field is not recognized")
-        return metadata
+        var writer = ControlWriter(
+            copying: self, without: old?.reduce(0) { $0 | $1.bit },
+            extraBytes: controls.reduce(0) { $0 + 12 + $1.1.readableBytes })
+        for (field, value) in controls { writer.write(field, value) }
+        return writer.finish()
     }
 
     /// A copy with only the collection type and the control fields that `Heads` needs.

@@ -299,7 +299,14 @@ package struct Counter: Hashable, Sendable {
     /// The encoding: a format byte, a byte for the kind of base (0 none, 1 non-integer, 2 integer, 3 deleted), the
     /// base, and the parts. Only a base of kind 2 includes its value.
     var encoded: ByteBuffer {
-        var writer = ByteWriter(capacity: 48 + self.parts.count * 48)
+        var writer = ByteWriter(capacity: self.encodedBytesMax)
+        self.encode(into: &writer)
+        return writer.finish()
+    }
+
+    var encodedBytesMax: Int { 48 + self.parts.count * 48 }
+
+    func encode(into writer: inout ByteWriter) {
         writer.writeInteger(1 as UInt8)
         let kind: UInt8 = self.base.map { $0.isOver ? 3 : $0.value == nil ? 1 : 2 } ?? 0
         writer.writeInteger(kind)
@@ -317,7 +324,6 @@ package struct Counter: Hashable, Sendable {
             writer.writeVarint(part.seenBy)
             writer.writeVarint(Self.zigzag(part.seen))
         }
-        return writer.finish()
     }
 
     init?(encoded: ByteBuffer) {

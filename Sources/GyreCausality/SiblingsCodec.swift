@@ -312,6 +312,17 @@ extension Siblings {
         return isValid ? earliest.map { WallTime(milliseconds: $0) } : nil
     }
 
+    /// Whether a version of an encoded record has expired by `time`, or is a hash, whose fields may have.
+    package static func mayHaveExpired(_ record: ByteBuffer, by time: WallTime) -> Bool {
+        record.readableBytes > 0
+            && !self.allContents(of: record) { content in
+                guard let (flags, expiry) = try? Version.readExpiry(from: &content), expiry ?? .max > time.milliseconds
+                else { return false }
+                return flags & Format.metadata == 0
+                    || (try? VersionMetadata(decoding: &content))?.summary.collectionKind != .hash
+            }
+    }
+
     /// Whether `test` accepts what follows the dot of each version. False for a malformed record and, with `ifExpiring`,
     /// for a record without an expiry.
     @inline(__always)

@@ -24,8 +24,24 @@ package struct MetadataField: Hashable, Sendable {
 package struct VersionMetadata: Hashable, Sendable {
     /// The metadata is kept encoded, so that decoding and copying allocate nothing. Empty metadata is nil rather than
     /// an empty buffer: all empty buffers share one reference count, on which threads would contend.
-    private let bytes: ByteBuffer?
-    let summary: Summary
+    private let storage: Storage?
+    private var bytes: ByteBuffer? { self.storage?.bytes }
+    var summary: Summary { self.storage?.summary ?? Summary() }
+
+    /// Keeps versions and requests small, because they are moved often.
+    private final class Storage: Sendable {
+        let bytes: ByteBuffer
+        let summary: Summary
+
+        init(_ bytes: ByteBuffer, _ summary: Summary) {
+            self.bytes = bytes
+            self.summary = summary
+        }
+    }
+
+    package static func == (a: Self, b: Self) -> Bool { a.bytes == b.bytes }
+
+    package func hash(into hasher: inout Hasher) { hasher.combine(self.bytes) }
 
     /// What the merge rules ask of every version. It is computed once, from `bytes`.
     struct Summary: Hashable {
@@ -62,15 +78,15 @@ package struct VersionMetadata: Hashable, Sendable {
     /// The maximum size of one field's name and value together.
     package static let fieldBytesMax = 4_096
 
-    private init() {
-        self.bytes = nil
-        self.summary = Summary()
-    }
+    private init() { self.storage = nil }
 
     /// `bytes` must be a valid encoding. It is not checked.
-    init(encoded bytes: ByteBuffer?) {
-        self.bytes = bytes?.readableBytes == 2 ? nil : bytes
-        self.summary = self.bytes?.withUnsafeReadableBytes(Self.summary) ?? Summary()
+    init(encoded bytes: ByteBuffer) { self.init(encoded: bytes, bytes.withUnsafeReadableBytes(Self.summary)) }
+
+    /// `bytes` must be a valid encoding, and `summary` must describe it.
+    init(encoded bytes: ByteBuffer, _ summary: Summary) {
+        invariant(summary == bytes.withUnsafeReadableBytes(Self.summary), "the summary of metadata is wrong")
+        self.storage = bytes.readableBytes == 2 ? nil : Storage(bytes, summary)
     }
 
     private static func summary(of bytes: UnsafeRawBufferPointer) -> Summary {
@@ -109,7 +125,7 @@ package struct VersionMetadata: Hashable, Sendable {
     }
 
     /// Whether there is no content type and no field.
-    package var isEmpty: Bool { if case .none = self.bytes { true } else { false } }
+    package var isEmpty: Bool { if case .none = self.storage { true } else { false } }
 
     /// An upper bound on the encoded size.
     package var encodedBytesMax: Int { self.bytes?.readableBytes ?? 2 }
@@ -142,6 +158,8 @@ package struct VersionMetadata: Hashable, Sendable {
         private var offset = 0
         private(set) var type = 0..<0
 
+        var fieldCount: Int { Int(self.bytes[self.type.upperBound]) }
+
         fileprivate init(_ bytes: UnsafeRawBufferPointer) {
             self.bytes = bytes
             self.type = self.counted()
@@ -172,8 +190,8 @@ package struct VersionMetadata: Hashable, Sendable {
     /// Calls `body` with an iterator over the fields. Returns nil if the metadata is empty.
     @inline(__always)
     func walk<Result>(_ body: (inout Walk) -> Result?) -> Result? {
-        guard let bytes = self.bytes else { return nil }
-        return bytes.withUnsafeReadableBytes { bytes in
+        guard let storage = self.storage else { return nil }
+        return storage.bytes.withUnsafeReadableBytes { bytes in
             var walk = Walk(bytes)
             return body(&walk)
         }

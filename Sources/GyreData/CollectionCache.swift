@@ -129,7 +129,7 @@ final class CollectionCache {
     ) {
         let (name, lock) = (get.name, get.lock)
         // The response will continue the cached journal, so hold on to it in case the cache entry changes meanwhile.
-        var before = self.known[name]?.journal
+        var before = self.known.isEmpty ? nil : self.known[name]?.journal
         var get = get
         get.journal = before?.mark ?? .start
         let isStrictGet = lock == nil && self.store.usesBallots(in: name.bucket)
@@ -137,7 +137,7 @@ final class CollectionCache {
         if isStrictGet, before?.collection?.all.hasExpiringMembers ?? false { get.hasExpiringFields = true }
         let mayRepeat = isStrictGet && !get.hasExpiringFields
         let then = mayRepeat ? self.repeatingForExpiringFields(get, through: sender, then: then) : then
-        self.ask(.get(get), through: sender, timeout: self.timeout(lock)) { response in
+        self.ask(.get(get), through: sender, timeout: self.timeout(lock)) { [get] response in
             if case .found(let record) = response, let large = Siblings.largeJournal(in: record),
                 large.bytesMissing > 0, before?.collection?.isContinued(by: large) != true
             {
@@ -264,33 +264,20 @@ final class CollectionCache {
 
     /// Builds the writes that store the changes to `keys`. A large collection that is written in full is encoded on a
     /// background thread.
-    ///
-    /// If `hasIntent` is false, the writes carry no `Intent`. The coordinator then derives the effect of each write
-    /// from the versions that it supersedes, as for an ordinary put.
-    func requests(
-        for keys: [KeyState], _ id: RequestID, mayAppend: Bool = true, hasIntent: Bool = true,
-        then: @escaping (Result<[WriteRequest], KeyError>) -> Void
-    ) {
-        let rules = SmallArray(keys.indices.lazy.map { hasIntent && self.followsRules(keys[$0]) })
-        let removalTime = self.store.removalTime.milliseconds
-        let isLinked = self.store.isLinked
+    func requests(for keys: [KeyState], _ id: RequestID, then: @escaping (Result<[WriteRequest], KeyError>) -> Void) {
+        let encoders = SmallArray(keys.indices.lazy.map { self.encoder(for: keys[$0], id) })
         @Sendable func encode(upTo most: Int) -> Result<[WriteRequest], KeyError> {
             Result { () throws(KeyError) in
                 var writes: [WriteRequest] = []
+                writes.reserveCapacity(keys.count)
                 for index in keys.indices {
-                    let request = try keys[index].request(
-                        id, mayAppend: mayAppend, byRules: rules[index], wholeBytesMax: most, removalTime: removalTime,
-                        isLinked: isLinked)
-                    if case .write(let write) = request { writes.append(write) }
+                    if let write = try encoders[index].write(of: keys[index], upTo: most) { writes.append(write) }
                 }
                 return writes
             }
         }
         func finish(_ result: Result<[WriteRequest], KeyError>) {
-            for write in self.known.isEmpty ? [] : (try? result.get()) ?? []
-            where !ClientRequest.write(write).isAppending {
-                self.forget(write.name)
-            }
+            for write in self.known.isEmpty ? [] : (try? result.get()) ?? [] { self.forgetIfReplaced(by: write) }
             then(result)
         }
         let quick = encode(upTo: Self.quickBytes)
@@ -301,8 +288,19 @@ final class CollectionCache {
         }
     }
 
-    private func followsRules(_ key: borrowing KeyState) -> Bool {
-        self.store.showsOne(key.name) || key.isCounterOrCollection && self.store.hasAdoptedCurrent
+    /// If `isIsolated` is false, other writes can come between the read and this write. It can then neither append to
+    /// the journal nor carry an `Intent`, so the coordinator derives its effect from the versions that it supersedes.
+    private func encoder(for key: borrowing KeyState, _ id: RequestID, mayAppend: Bool = true, isIsolated: Bool = true)
+        -> WriteEncoder
+    {
+        let followsRules = self.store.showsOne(key.name) || key.isCounterOrCollection && self.store.hasAdoptedCurrent
+        return WriteEncoder(
+            id: id, mayAppend: mayAppend && isIsolated, byRules: isIsolated && followsRules,
+            removalTime: key.kind == nil ? .max : self.store.removalTime.milliseconds, isLinked: self.store.isLinked)
+    }
+
+    private func forgetIfReplaced(by write: WriteRequest) {
+        if !self.known.isEmpty, !ClientRequest.write(write).isAppending { self.forget(write.name) }
     }
 
     /// Writes a single key outside of a transaction. `then` receives the error, or nil on success.
@@ -310,30 +308,37 @@ final class CollectionCache {
         _ key: KeyState, _ id: RequestID, mayAppend: Bool = true, through sender: (any RequestSender)? = nil,
         then: @escaping (ExecutionError?) -> Void
     ) {
-        // Without a lock, other writes can come between the read and this write. This write can therefore neither
-        // append to the journal nor carry an `Intent`.
-        let isIsolated = sender?.takesLock ?? true
-        let keys = [key]
-        let lock = key.lock
+        let encoder = self.encoder(for: key, id, mayAppend: mayAppend, isIsolated: sender?.takesLock ?? true)
+        let quick = Result { () throws(KeyError) in try encoder.write(of: key, upTo: Self.quickBytes) }
+        guard case .failure(.deferred) = quick else { return self.send(quick, of: key, through: sender, then: then) }
+        self.store.doAside {
+            Result { () throws(KeyError) in try encoder.write(of: key, upTo: .max) }
+        } then: {
+            self.send($0, of: key, through: sender, then: then)
+        }
+    }
+
+    private func send(
+        _ result: Result<WriteRequest?, KeyError>, of key: KeyState, through sender: (any RequestSender)?,
+        then: @escaping (ExecutionError?) -> Void
+    ) {
+        let write: WriteRequest?
+        do throws(KeyError) { write = try result.get() } catch { return then(.key(error)) }
+        guard let write else { return then(nil) }
+        self.forgetIfReplaced(by: write)
+        // Refuse the write if the lease has expired. After a long pause the node has forgotten the lock, and would not
+        // know that the write depends on a read under it.
+        if let lock = key.lock, self.store.leaseLeft(of: lock) <= .zero { return then(.failed(.overloaded)) }
+        let request = ClientRequest.write(write)
         let wasLarge = key.wasLarge
-        self.requests(for: keys, id, mayAppend: mayAppend && isIsolated, hasIntent: isIsolated) { result in
-            let request: ClientRequest?
-            do throws(KeyError) { request = try result.get().first.map(ClientRequest.write) } catch {
-                return then(.key(error))
-            }
-            guard let request else { return then(nil) }
-            // Refuse the write if the lease has expired. After a long pause the node has forgotten the lock, and would
-            // not know that the write depends on a read under it.
-            if let lock, self.store.leaseLeft(of: lock) <= .zero { return then(.failed(.overloaded)) }
-            let again =
-                request.isAppending ? { self.write(keys[0], id, mayAppend: false, through: sender, then: then) } : nil
-            self.ask(request, through: sender, timeout: self.timeouts.locked) { response in
-                if case .stored = response { return then(nil) }
-                // Do not fall back to writing a large collection in full, which would take longer than any lease.
-                if wasLarge, Failure(response).isRetryableConflict { return then(.failed(.overloaded)) }
-                if let again, response.refusesAppending, !wasLarge { return again() }
-                then(.failed(Failure(response)))
-            }
+        let again =
+            request.isAppending ? { self.write(key, write.id, mayAppend: false, through: sender, then: then) } : nil
+        self.ask(request, through: sender, timeout: self.timeouts.locked) { response in
+            if case .stored = response { return then(nil) }
+            // Do not fall back to writing a large collection in full, which would take longer than any lease.
+            if wasLarge, Failure(response).isRetryableConflict { return then(.failed(.overloaded)) }
+            if let again, response.refusesAppending, !wasLarge { return again() }
+            then(.failed(Failure(response)))
         }
     }
 

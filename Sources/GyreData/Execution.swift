@@ -444,7 +444,9 @@ package final class Execution {
                 self.executor.cache.noteScan(of: self.transaction.keys[place].name)
             }
             if let observer = self.executor.cache.onExpiringFields {
-                for key in self.transaction.keys where key.hasExpiringFields { observer(key) }
+                for place in self.transaction.keys.indices where self.transaction.keys[place].kind == .hash {
+                    if self.transaction.keys[place].hasExpiringFields { observer(self.transaction.keys[place]) }
+                }
             }
             if !self.mode.contains(.readOnly) || !self.transaction.messages.isEmpty {
                 self.executor.onCommit(self.transaction)

@@ -3,6 +3,24 @@ import GyreCausality
 package import GyreMessages
 import NIOCore
 
+/// The arguments of `KeyState.request` that the node determines. They can be used on a background thread.
+struct WriteEncoder: Sendable {
+    let id: RequestID
+    let mayAppend: Bool
+    let byRules: Bool
+    let removalTime: UInt64
+    let isLinked: Bool
+
+    /// Throws `deferred` for a full rewrite of more than `bytesMax` bytes.
+    func write(of key: borrowing KeyState, upTo bytesMax: Int) throws(KeyError) -> WriteRequest? {
+        let request = try key.request(
+            self.id, mayAppend: self.mayAppend, byRules: self.byRules, wholeBytesMax: bytesMax,
+            removalTime: self.removalTime, isLinked: self.isLinked)
+        guard case .write(let write) = request else { return nil }
+        return write
+    }
+}
+
 /// Builds the write that stores the changes to a key.
 extension KeyState {
     /// Expired hash fields are removed only after this many milliseconds, so that a clock that is briefly ahead does

@@ -176,7 +176,7 @@ package struct KeyState: Sendable {
     }
     /// The approximate memory use of the value.
     var footprint: Int {
-        let items = self.members?.count(at: 0) ?? self.writtenRanges?.count ?? 0
+        let items = self.members?.size ?? self.writtenRanges?.count ?? 0
         return self.bytes + items * Reservation.itemBytes
     }
 

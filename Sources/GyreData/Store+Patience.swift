@@ -20,21 +20,30 @@ extension Store {
         return wasQueued && repeats > 0 || self.sawLargeTransaction(within: .seconds(15))
     }
 
-    /// Sends a read, or a write for which the caller holds no lock, and repeats it while `mayWaitAgain`.
+    /// Whether to repeat a read, or a write for which the caller holds no lock, after this response.
+    package func mayRepeat(_ request: ClientRequest, after response: ClientResponse, since began: Instant, repeats: Int)
+        -> Bool
+    {
+        let wasQueued: Bool
+        switch response {
+        case .failed(.lockTimeout): wasQueued = true
+        case .failed(.unavailable): wasQueued = false
+        default: return false
+        }
+        // In available mode, a later `SET` of the same key may be in flight, and must stay the last one.
+        if case .write(let write) = request, !self.usesBallots(in: write.name.bucket) { return false }
+        return self.mayWaitAgain(since: began, repeats: repeats, wasQueued: wasQueued)
+    }
+
+    /// Sends a request, and repeats it while `mayRepeat`.
     package func askPatiently(
         _ request: ClientRequest, timeout: TimeSpan, repeats: Int = 0, then: @escaping (ClientResponse) -> Void
     ) {
         let began = self.instant
         self.ask(request, timeout: timeout) { [unowned self] response in
-            let wasQueued: Bool
-            switch response {
-            case .failed(.lockTimeout): wasQueued = true
-            case .failed(.unavailable): wasQueued = false
-            default: return then(response)
+            guard self.mayRepeat(request, after: response, since: began, repeats: repeats) else {
+                return then(response)
             }
-            guard self.mayWaitAgain(since: began, repeats: repeats, wasQueued: wasQueued) else { return then(response) }
-            // In available mode, a later `SET` of the same key may be in flight, and must stay the last one.
-            if case .write(let write) = request, !self.usesBallots(in: write.name.bucket) { return then(response) }
             self.askPatiently(request, timeout: timeout, repeats: repeats + 1, then: then)
         }
     }

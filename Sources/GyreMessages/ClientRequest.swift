@@ -228,6 +228,18 @@ package indirect enum WriteRequest: Hashable, Sendable {
         case .delete(let delete): (delete.writes, delete.primaryWrites)
         }
     }
+
+    /// A copy with these values of W and PW.
+    package func with(sizes: (all: QuorumSize, primaries: QuorumSize)) -> WriteRequest {
+        switch self {
+        case .put(var put):
+            (put.writes, put.primaryWrites) = sizes
+            return .put(put)
+        case .delete(var delete):
+            (delete.writes, delete.primaryWrites) = sizes
+            return .delete(delete)
+        }
+    }
 }
 
 /// An administrative request about the cluster or about one object.

@@ -75,7 +75,8 @@ package enum PeerMessage: Hashable, Sendable {
     case fetched(tag: UInt64, FetchOutcome, promised: WriteBallot = .zero)
     /// Read the digests of up to `digestsMax` objects from memory, all at one moment.
     case fetchDigests(tag: UInt64, names: [ObjectName])
-    /// The answer to `fetchDigests`, which may cover only the first names. An absent object has the digest 0.
+    /// The answer to `fetchDigests`, which may cover only the first names. An absent object has the digest 0, and one
+    /// that is not in memory has `UInt64.max`.
     case digests(tag: UInt64, [UInt64])
     /// Coordinate this client operation; it is not forwarded again.
     case forward(tag: UInt64, timeoutMilliseconds: UInt32, ClientRequest)
@@ -95,10 +96,10 @@ package enum PeerMessage: Hashable, Sendable {
     /// A message about regions or the change feed.
     indirect case region(RegionMessage)
     /// Gossip and probes.
-    case membership(MembershipMessage)
+    indirect case membership(MembershipMessage)
     /// Store this record as a hint for `target`, which is unreachable. Answered by `replicated` once the hint is
     /// durable.
-    case hint(tag: UInt64, target: NodeID, name: ObjectName, record: ByteBuffer)
+    indirect case hint(tag: UInt64, target: NodeID, name: ObjectName, record: ByteBuffer)
     /// Read the hint for an object that is stored for `target`. Answered by `fetched`.
     case fetchHint(tag: UInt64, target: NodeID, name: ObjectName, whole: Bool)
     /// One request of an anti-entropy exchange for a partition. `step` is its sequence number within the exchange.
@@ -112,13 +113,13 @@ package enum PeerMessage: Hashable, Sendable {
     /// The answer to `inspect`.
     indirect case inspected(tag: UInt64, Inspection)
     /// Gossip about bucket properties.
-    case buckets(BucketMessage)
+    indirect case buckets(BucketMessage)
     /// The `strict-redis` setting, and which buckets are strict.
     indirect case strictness(StrictnessMessage)
     /// Gossip about users and the access mode.
     indirect case access(AccessMessage)
     /// A message that a client has published, to be delivered to the receiver's subscribers.
-    case published(channel: ByteBuffer, message: ByteBuffer)
+    indirect case published(channel: ByteBuffer, message: ByteBuffer)
     /// The state of the ring and of any ring change.
     indirect case ring(RingMessage)
     /// List a page of the locally stored objects. Answered by `listed`.

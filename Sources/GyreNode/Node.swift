@@ -35,7 +35,7 @@ package struct Node: ~Copyable {
     /// Event counts since startup, for status and metrics.
     package internal(set) var counters = NodeCounters()
     /// Answers a read from memory as the disk would answer it now, or returns nil. It must not block or call the node.
-    package var readCache: (ObjectName, ReadDepth) -> StorageOutcome? = { _, _ in nil }
+    package var readCache: (ObjectName, ReadDepth) -> CachedRead? = { _, _ in nil }
 
     /// The time of the current step, on the local monotonic clock and in cluster time.
     var now: Now
@@ -51,6 +51,8 @@ package struct Node: ~Copyable {
     var puts: SlotTable<PutOperation>
     var gets: SlotTable<GetOperation>
     var readRounds: SlotTable<ReadRound>
+    /// The rounds that are sent when the turn ends. Each has another partner.
+    var openRounds: [ReadRound] = []
     /// The keys of gets that ended before the local disk answered, by the get's tag.
     var lateReads: [UInt64: ObjectName] = [:]
     var forwards: SlotTable<ForwardOperation>
@@ -283,7 +285,8 @@ package struct Node: ~Copyable {
             self.traces.incoming = trace
             self.receive(request, .client(address), timeout: timeout)
             self.traces.incoming = nil
-        case .readRound(let gets): self.beginRound(gets)
+        case .readRound(let gets): self.beginSnapshot(gets)
+        case .turnEnded: self.sendOpenRounds()
         case .release(let id): self.release(id)
         case .renew(let id): self.renew(id)
         case .transaction(let address, let request): self.onTransactionRequest(request, .client(address))

@@ -35,6 +35,8 @@ package enum NodeInput: Sendable {
     indirect case tracedClient(ReplyAddress, ClientRequest, timeout: TimeSpan, TraceContext)
     /// Gets of strict keys that take effect at one moment. Each is answered, with `conflict` if it could not take part.
     case readRound([RoundGet])
+    /// The shell has delivered all inputs that were ready. It sends this if `Node.hasOpenRounds`.
+    case turnEnded
     /// Releases the lock that a locking get acquired.
     case release(RequestID)
     /// Extends the lock that a locking get acquired. It must be sent several times per `NodeOptions.lockLease`.

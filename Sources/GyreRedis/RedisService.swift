@@ -47,7 +47,7 @@ package final class RedisService {
     let requests: Account
     /// Identifies this process among the clients of all nodes.
     let clientNumber: UInt64
-    private let timeout: TimeSpan
+    let timeout: TimeSpan
     let watches = Watches()
     /// The entries of `SLOWLOG`.
     package let slowLog = SlowLog()
@@ -241,7 +241,8 @@ package final class RedisService {
 
     private func onCommit(_ transaction: borrowing Transaction) {
         for (message, channel) in transaction.messages { self.publish(message, on: channel) }
-        self.blocked.onFilled(transaction.keys.compactMap { $0.isFilled ? $0.name : nil })
+        let keys = transaction.keys
+        if keys.contains(where: \.isFilled) { self.blocked.onFilled(keys.filter(\.isFilled).map(\.name)) }
         self.tracking.onCommit(transaction)
         for event in transaction.events ?? [] { self.notifications.send(event) }
     }

@@ -161,7 +161,7 @@ final class NodeShell {
         loop: any EventLoop, presence: PresenceState, ended: EventLoopPromise<Void>, log: Logger, tracer: FileTracer?,
         security: ShellSecurity = ShellSecurity(), memory: MemoryBudget? = nil,
         submit: @escaping ([StorageRequest]) -> Int,
-        lookUp: @escaping (ObjectName, ReadDepth) -> StorageOutcome?
+        lookUp: @escaping (ObjectName, ReadDepth) -> CachedRead?
     ) {
         self.node = node
         self.identity = identity
@@ -191,8 +191,11 @@ final class NodeShell {
         effects.reserveCapacity(64)
         self.effects = effects
         self.node.readCache = { [unowned self] name, depth in
-            guard let outcome = lookUp(name, depth), self.admitsCached(outcome) else { return nil }
-            return outcome
+            let read = lookUp(name, depth)
+            guard case .record(let record, _)? = read, record.readableBytes > ObjectRecord.largeBytes else {
+                return read
+            }
+            return self.admitsCached(bytes: record.readableBytes) ? read : nil
         }
     }
 
@@ -387,6 +390,7 @@ final class NodeShell {
             }
         }
         self.isStepping = false
+        if self.node.hasOpenRounds { self.scheduleFlush() }
     }
 
     /// Performs and removes all `effects`. Reversing the array lets each be moved out instead of copied.
@@ -430,10 +434,9 @@ final class NodeShell {
 
     /// Limits the large records that the node takes from the record cache, because they stay in memory until the turn
     /// ends. If this returns false, the read goes to the throttled reader thread.
-    private func admitsCached(_ outcome: StorageOutcome) -> Bool {
-        guard case .record(let record, _) = outcome, record.readableBytes > ObjectRecord.largeBytes else { return true }
-        guard self.longBytes + record.readableBytes <= self.memory.readAheadBytes else { return false }
-        self.longBytes += record.readableBytes
+    private func admitsCached(bytes: Int) -> Bool {
+        guard self.longBytes + bytes <= self.memory.readAheadBytes else { return false }
+        self.longBytes += bytes
         self.scheduleFlush()
         return true
     }
@@ -458,6 +461,7 @@ final class NodeShell {
     }
 
     func flush() {
+        if self.node.hasOpenRounds { self.deliver(.turnEnded) }
         self.flushIsScheduled = false
         self.longBytes = 0
         self.submitBatch()

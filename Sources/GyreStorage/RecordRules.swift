@@ -26,16 +26,10 @@ package struct RecordDecision: Sendable {
 package enum RecordRules {
     /// The reply to a read of `stored` at `depth`.
     package static func read(_ stored: StoredRecord, depth: ReadDepth) -> StorageOutcome {
-        switch (stored, depth) {
-        case (.absent, _): .absent
-        case (.corrupt, _): .refused(.corrupt)
-        case (.present(let record), .digest), (.present(let record), .headDigest): .digest(record.digest)
-        case (.present(let record), .head):
-            .record(
-                Siblings.head(ofRecordBeginningWith: record.body, recordBytes: record.body.readableBytes)
-                    ?? record.tail(after: .start), record.digest)
-        case (.present(let record), .record): .record(record.body, record.digest)
-        case (.present(let record), .tail(let mark)): .record(record.tail(after: mark), record.digest)
+        switch stored {
+        case .absent: .absent
+        case .corrupt: .refused(.corrupt)
+        case .present(let record): CachedRead(record, depth: depth).outcome
         }
     }
 

@@ -116,7 +116,8 @@ package enum StorageRequest: Sendable {
     /// Atomically removes the versions that expired before `expiredBefore`, keeping the context as a delete does.
     /// Versions written before `datedSince` are kept. Counters and collections, and with `retires` all expired
     /// versions, are instead reduced to what later merges need (`Siblings.retiringExpired`). Replies: `merged`, `refused`.
-    case collect(StorageTag, ObjectName, expiredBefore: WallTime, datedSince: WallTime? = nil, retires: Bool = false)
+    indirect case collect(
+        StorageTag, ObjectName, expiredBefore: WallTime, datedSince: WallTime? = nil, retires: Bool = false)
     /// Lists tombstones or expired objects from their index (`Ending`), without scanning live objects. The writer
     /// thread executes this request, so everything in the reply is synced under any `durability`. Replies as for
     /// `list`, with names and digests.
@@ -361,10 +362,10 @@ package enum StorageOutcome: Sendable {
     /// The merge is durable. `clash` means that one dot had two values, a broken invariant that must be reported.
     case merged(RecordDigest, clash: Bool, change: RecordChange?)
     /// Objects or hints in storage order.
-    case listed(ObjectPage)
+    indirect case listed(ObjectPage)
     /// The drop is durable. `wasDropped` is false if the hint did not exist, or was kept because it had changed.
     /// `backlog` describes the target's remaining hints.
-    case dropped(backlog: HintBacklog, wasDropped: Bool)
+    indirect case dropped(backlog: HintBacklog, wasDropped: Bool)
     /// For each object in the request, whether it was durably removed.
     case removed([Bool])
     /// The dot counters up to `ceiling` are durably reserved.
@@ -376,7 +377,7 @@ package enum StorageOutcome: Sendable {
     /// The current extent of the change log, and any entries that were read.
     indirect case changes(LogPage)
     /// The store's statistics.
-    case figures(StorageFigures)
+    indirect case figures(StorageFigures)
     /// The reply to a view request.
     indirect case viewed(ViewOutcome)
     /// Nothing was changed.

@@ -10,7 +10,7 @@ struct ReadPathTests {
     private func cacheEverything(in cluster: TestCluster) {
         for member in cluster.nodes {
             member.node.readCache = { [unowned member] name, depth in
-                member.disk.answer(.read(StorageTag(rawValue: 0), name, depth)).outcome
+                CachedRead(member.disk.answer(.read(StorageTag(rawValue: 0), name, depth)).outcome)
             }
         }
     }

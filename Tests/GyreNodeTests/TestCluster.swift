@@ -221,8 +221,12 @@ final class TestCluster {
             state: .normal, recordVersion: 1, incarnation: 1, liveness: .alive, softwareVersion: "test", labels: [])
     }
 
-    func deliver(_ index: Int, _ input: NodeInput) {
-        self.take(index, input)
+    func deliver(_ index: Int, _ input: NodeInput) { self.deliver(index, [input]) }
+
+    /// Delivers the inputs in one turn.
+    func deliver(_ index: Int, _ inputs: [NodeInput]) {
+        for input in inputs { self.take(index, input) }
+        if self.nodes[index].node.hasOpenRounds { self.take(index, .turnEnded) }
         self.flush(index)
     }
 

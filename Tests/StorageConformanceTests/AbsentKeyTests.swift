@@ -21,7 +21,7 @@ struct AbsentKeyTests {
 
     /// A read as the server does it: from the cache if possible, and otherwise on the reader's path.
     private static func read(_ name: ObjectName, _ engine: LevelDBEngine) throws -> StorageOutcome {
-        if let outcome = engine.cachedOutcome(name, .record) { return outcome }
+        if let outcome = engine.cachedOutcome(name, .record)?.outcome { return outcome }
         var scratch = ByteBuffer()
         return try #require(try engine.readThrough(name, .record, scratch: &scratch))
     }
@@ -38,10 +38,10 @@ struct AbsentKeyTests {
         let name = try Sample.name("key")
         #expect(engine.cachedOutcome(name, depth) == nil)
         #expect(try Self.read(name, engine).isAbsent)
-        #expect(engine.cachedOutcome(name, depth)?.isAbsent == true)
+        #expect(engine.cachedOutcome(name, depth)?.outcome.isAbsent == true)
         #expect(engine.cacheFigures.hits == 1 && engine.cacheFigures.misses == 1)
         _ = try store.put(name, Sample.version(1))
-        #expect(engine.cachedOutcome(name, depth)?.isAbsent == false)
+        #expect(engine.cachedOutcome(name, depth)?.outcome.isAbsent == false)
     }
 
     @Test func aLookupThatAWriteHasOvertakenIsNotRemembered() throws {

@@ -288,7 +288,7 @@ struct RecordCacheTests {
                     let index = Int(random.below(UInt64(names.count)))
                     let least = acknowledged.withLock { $0[index] }
                     let outcome =
-                        (random.below(2) == 0 ? engine.cachedOutcome(names[index], .record) : nil)
+                        (random.below(2) == 0 ? engine.cachedOutcome(names[index], .record)?.outcome : nil)
                         ?? (try? engine.readThrough(names[index], .record, scratch: &scratch))
                     var seen: UInt64 = 0
                     if case .record(let body, _)? = outcome, let siblings = try? Siblings(encoded: body) {

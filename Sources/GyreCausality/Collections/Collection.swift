@@ -44,7 +44,7 @@ package struct Collection: Equatable, Sendable {
     /// Whether a change in `unsettled` adds or removes a member, which makes the ranks in `tree` stale.
     private var isShifted = false
     /// The number of members, including expired ones.
-    private var size = 0
+    package private(set) var size = 0
     /// The approximate encoded size.
     package private(set) var bytes = 0
     /// The number of members that have an expiry.

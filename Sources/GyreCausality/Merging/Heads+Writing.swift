@@ -10,30 +10,37 @@ extension Heads {
         _ metadata: inout VersionMetadata, _ value: inout ByteBuffer, context: VersionVector, date: HybridTime,
         birth: HybridTime, isRestore: Bool = false
     ) {
-        let (told, isEnd, addition, appends) = (
-            metadata.intent, metadata.isEnding, metadata.control(.addition), metadata.control(.appends)
-        )
+        var controls = Controls(given: metadata)
+        self.complete(&controls, &metadata, &value, context: context, date: date, birth: birth, isRestore: isRestore)
+        metadata = controls.added(to: metadata)
+    }
+
+    /// Like `prepare`, but leaves the control fields in `controls`, which must have those that the writer has given.
+    fileprivate func complete(
+        _ controls: inout Controls, _ metadata: inout VersionMetadata, _ value: inout ByteBuffer,
+        context: VersionVector, date: HybridTime, birth: HybridTime, isRestore: Bool
+    ) {
+        let (told, isEnd, isAddition) = (controls.intent, controls.isEnd, controls.addition != nil)
         let kind = Collection.Kind(metadata)
         var intent = told ?? Intent()
         let continues =
             self.exists && self.kind == kind && !isEnd && !isRestore && !intent.has(.replaces)
-            && (kind != nil || addition != nil || intent.has(.keepsValue))
-        let isSet = !continues && !isEnd && kind == nil && addition == nil
+            && (kind != nil || isAddition || intent.has(.keepsValue))
+        let isSet = !continues && !isEnd && kind == nil && !isAddition
         // A writer that changes or deletes a collection that it has read has already included the `HiddenNumbers`.
         let hasThem = told != nil && (continues || isEnd && kind != nil)
         // A large collection keeps no `HiddenNumbers`.
-        let trim = metadata.control(.trim)
-        if !hasThem, kind != nil || isEnd, !intent.has(.settles), !metadata.isAppending, trim == nil {
+        if !hasThem, kind != nil || isEnd, !intent.has(.settles), !metadata.isAppending, controls.trim == nil {
             self.carryNumbers(&metadata, &value, &intent, inherits: !isRestore)
         }
 
         var (counter, dates) = (self.counter, Lifetime(date))
         if continues, let found = self.lifetime {
             dates = found
-            if intent.has(.adds) || addition != nil { dates.date = date }
-            if told == nil, addition != nil, self.end != .max { intent.expiry = self.end }
+            if intent.has(.adds) || isAddition { dates.date = date }
+            if told == nil, isAddition, self.end != .max { intent.expiry = self.end }
             if intent.has(.keepsValue), self.isHyperLogLog { intent.set(.hyperLogLog) }
-            if addition != nil, !intent.has(.hyperLogLog), counter.value == nil,
+            if isAddition, !intent.has(.hyperLogLog), counter.value == nil,
                 let text = self.carrier?.withoutStringJournal?.value
             {
                 value = text
@@ -54,33 +61,14 @@ extension Heads {
         dates.listsHidden = intent.has(.listsHidden)
         dates.isHyperLogLog = intent.has(.hyperLogLog)
         intent.set(.prepared)
-        var controls: [(ControlField, ByteBuffer)] = []
-        controls.reserveCapacity(6)
-        if !isSet || isRestore { controls.append((.lifetime, dates.encoded)) }
+        if !isSet || isRestore { controls.lifetime = dates }
         if kind == nil || isEnd, self.followsCollection || metadata.has(.seen) && isEnd || kind != nil {
-            controls.append((.seen, Self.seenField(context)))
+            controls.seen = context
         }
-        if isEnd {
-            controls.append((.end, ByteBuffer()))
-        } else if kind == nil, !isSet {
-            controls.append((.summed, ByteBuffer()))
-        }
-        if !counter.isEmpty { controls.append((.tally, counter.encoded)) }
-        if let origin = self.originField(of: metadata, intent, continues: continues, isSet: isSet) {
-            controls.append((.origin, origin))
-        }
-        if let addition { controls.append((.addition, addition)) }
-        if let appends { controls.append((.appends, appends)) }
-        if let trim { controls.append((.trim, trim)) }
-        if let fieldsEnd = metadata.control(.fieldsEnd) { controls.append((.fieldsEnd, fieldsEnd)) }
-        controls.append((.intent, intent.encoded))
-        metadata = metadata.with(controls)
-    }
-
-    private static func seenField(_ context: VersionVector) -> ByteBuffer {
-        var writer = ByteWriter()
-        context.encode(into: &writer)
-        return writer.finish()
+        controls.isSummed = !isEnd && kind == nil && !isSet
+        controls.counter = counter
+        controls.origin = self.originField(of: metadata, intent, continues: continues, isSet: isSet)
+        controls.intent = intent
     }
 
     /// The origins that a put inherits, or nil if it creates its value.
@@ -137,12 +125,14 @@ extension Siblings {
         -> Version?
     {
         if put.metadata.isEmpty, self.versions.isEmpty, !isDated { return put }
-        var (metadata, value, time, intent) = (put.metadata, put.value, put.time, put.metadata.intent)
-        if intent?.has(.prepared) != true {
-            let (covered, all) = (
-                self.versions.filter { seen.covers($0.dot) },
-                Heads(self.versions, at: now, keepsSiblings: keepsSiblings)
-            )
+        var (metadata, value, time) = (put.metadata, put.value, put.time)
+        var controls = Controls(given: metadata)
+        let others = self.versions.filter { !seen.covers($0.dot) }
+        if controls.intent?.has(.prepared) == true {
+            controls.add(prepared: metadata)
+        } else {
+            let covered = others.isEmpty ? self.versions : self.versions.filter { seen.covers($0.dot) }
+            let all = Heads(self.versions, at: now, keepsSiblings: keepsSiblings)
             let context =
                 if case .given(let given) = seen { given } else { seen == .overwrite ? self.context : VersionVector() }
             if metadata.isEnding {
@@ -158,25 +148,23 @@ extension Siblings {
             // A restored version keeps its original time for display, but merges as if written now. Otherwise a delete
             // marker that some owner still stores would hide it. The exception is a newer concurrent client write,
             // which must win over the restore.
-            if isDated, !self.versions.contains(where: { !seen.covers($0.dot) && !$0.isEnded && $0.time > time }) {
+            if isDated, !others.contains(where: { !$0.isEnded && $0.time > time }) {
                 date = HybridTime(afterReading: all.latest, at: now)
             }
-            heads.prepare(&metadata, &value, context: context, date: date, birth: date, isRestore: isDated)
-            intent = metadata.intent
+            heads.complete(&controls, &metadata, &value, context: context, date: date, birth: date, isRestore: isDated)
         }
-        let others = self.versions.filter { !seen.covers($0.dot) }
-        if let change = metadata.increment {
-            var counter = metadata.control(.tally).flatMap(Counter.init(encoded:)) ?? Counter()
+        let intent = controls.intent.take()
+        if let field = controls.addition.take(), let change = field.peekInteger(as: Int64.self) {
             // Continue from this coordinator's newest total, which may be in a sibling that the put has not seen.
-            for other in others { counter.join(Counter(other).parts(newerThan: counter, of: put.dot.node)) }
-            counter.addAnew(change, by: put.dot)
-            if intent?.has(.hyperLogLog) != true, let sum = counter.value, sum != Counter.number(value) {
+            for other in others {
+                controls.counter.join(Counter(other).parts(newerThan: controls.counter, of: put.dot.node))
+            }
+            controls.counter.addAnew(change, by: put.dot)
+            if intent?.has(.hyperLogLog) != true, let sum = controls.counter.value, sum != Counter.number(value) {
                 value = ByteBuffer(string: String(sum))
             }
-            metadata = metadata.replacing([.intent, .addition, .tally], by: [(.tally, counter.encoded)])
-        } else {
-            metadata = metadata.replacing([.intent], by: [])
         }
+        metadata = controls.added(to: metadata)
         if metadata.isEnding {
             return Version(dot: put.dot, time: time, expiry: .ended, metadata: metadata, value: value)
         }

@@ -47,12 +47,16 @@ struct Lifetime {
 
     var encoded: ByteBuffer {
         var writer = ByteWriter(capacity: 25)
+        self.encode(into: &writer)
+        return writer.finish()
+    }
+
+    func encode(into writer: inout ByteWriter) {
         let numbers: UInt8 = (self.hasNumbers ? 1 : 0) | (self.hasHidden ? 2 : 0) | (self.listsHidden ? 8 : 0)
         writer.writeInteger(self.isHyperLogLog ? numbers | 4 : numbers)
         writer.writeInteger(self.date.rawValue)
         writer.writeInteger(self.born.rawValue)
         writer.writeInteger(self.given.rawValue)
-        return writer.finish()
     }
 }
 

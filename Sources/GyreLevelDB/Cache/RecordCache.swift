@@ -66,23 +66,23 @@ final class RecordCache: Sendable {
             return !self.slab.contains(name)
         }
 
-        mutating func outcome(_ name: ObjectName, _ depth: ReadDepth) -> StorageOutcome? {
+        mutating func outcome(_ name: ObjectName, _ depth: ReadDepth) -> CachedRead? {
             var outcome = self.outcomeFromRecord(name, depth)
             if outcome == nil, self.absent.contains(name) { outcome = .absent }
             if outcome != nil { self.figures.hits &+= 1 }
             return outcome
         }
 
-        private mutating func outcomeFromRecord(_ name: ObjectName, _ depth: ReadDepth) -> StorageOutcome? {
+        private mutating func outcomeFromRecord(_ name: ObjectName, _ depth: ReadDepth) -> CachedRead? {
             switch depth {
             case .digest, .headDigest:
                 return (self.slab.committedDigest(name) ?? self.large.record(name)?.digest).map(
-                    StorageOutcome.digest)
+                    CachedRead.digest)
             case .record, .tail, .head:
                 guard let record = self.slab.record(name, isCommitted: true) ?? self.large.record(name),
                     record.startMissing(for: depth) == nil
                 else { return nil }
-                return RecordRules.read(.present(record), depth: depth)
+                return CachedRead(record, depth: depth)
             }
         }
     }
@@ -148,7 +148,7 @@ final class RecordCache: Sendable {
     // MARK: - Readers
 
     /// Answers a read from the committed entry for `name`. If this returns nil, the caller continues with `look`.
-    func outcome(_ name: ObjectName, _ depth: ReadDepth) -> StorageOutcome? {
+    func outcome(_ name: ObjectName, _ depth: ReadDepth) -> CachedRead? {
         self.state.withLock { $0.outcome(name, depth) }
     }
 
@@ -166,7 +166,7 @@ final class RecordCache: Sendable {
     /// Returns the cached answer, or a ticket for adding the result from LevelDB. Call this before reading LevelDB.
     func look(_ name: ObjectName, _ depth: ReadDepth) -> Look {
         self.state.withLock { state in
-            if let outcome = state.outcome(name, depth) { return .found(outcome) }
+            if let read = state.outcome(name, depth) { return .found(read.outcome) }
             state.figures.misses &+= 1
             if state.slab.contains(name) { return .missed(nil) }
             return .missed(Ticket(changes: state.changes[state.kind(name)]))

@@ -163,7 +163,7 @@ package final class LevelDBEngine: Sendable {
 
     /// Answers a read from the record cache, or returns nil on a miss. Any thread may call this. It waits only for the
     /// lock of `RecordCache`, which is never held across an explicit system call.
-    package func cachedOutcome(_ name: ObjectName, _ depth: ReadDepth) -> StorageOutcome? {
+    package func cachedOutcome(_ name: ObjectName, _ depth: ReadDepth) -> CachedRead? {
         self.cache.outcome(name, depth)
     }
 

@@ -113,23 +113,22 @@ package struct CommitWriter: ~Copyable {
             }
             // An ordered listing and a removal read only the disk, but must see all earlier writes. Each therefore
             // begins a new commit.
-            let request = requests[index]
-            if request.seesDiskOnly, self.batch.count > 0 { break }
+            if requests[index].seesDiskOnly, self.batch.count > 0 { break }
             if index >= lookedAhead, end - index > 1, self.engine.lookupPace.isSlow {
                 lookedAhead = min(end, index + Lookups.widthMax)
                 self.lookUpTogether(requests[index..<lookedAhead])
             }
             if !self.prepared.isEmpty { self.offer = self.prepared.removeValue(forKey: index) }
-            let outcome = try self.outcomeUnlessLong(of: request)
+            let outcome = try self.outcomeUnlessLong(of: requests[index])
             self.declineOffer()
-            if let outcome {
-                self.changes.follow(request, outcome)
-                self.treeLog?.follow(request, outcome)
-                replies.append(StorageReply(tag: request.tag, outcome: outcome))
+            if let outcome = consume outcome {
+                self.changes.follow(requests[index], outcome)
+                self.treeLog?.follow(requests[index], outcome)
+                replies.append(StorageReply(tag: requests[index].tag, outcome: consume outcome))
             } else {
                 guard self.isPostponing else { break }
                 self.isPostponing = false
-                self.postponed.append(request)
+                self.postponed.append(requests[index])
             }
             index += 1
         }

@@ -42,7 +42,7 @@ extension Node {
         let now = self.now.instant
         self.peers.watch.peers[index].heardAt = now
         switch message {
-        case .replicate, .forward: self.peers.watch.peers[index].askedAt = now
+        case .replicate, .forward, .fetchDigests: self.peers.watch.peers[index].askedAt = now
         case .fetch(let tag, _, _):
             self.peers.watch.peers[index].askedAt = now
             guard let report = ProbeTag.report(in: tag) else { break }

@@ -238,15 +238,7 @@ extension Node {
         var sizes = request.sizes
         if needs.all.isBelow(standard) { sizes.all = .standard }
         if !mayCountFallbacks { sizes.primaries = .matching }
-        let write: WriteRequest
-        switch self.lockedWrite(index, request) {
-        case .put(var put):
-            (put.writes, put.primaryWrites) = sizes
-            write = .put(put)
-        case .delete(var delete):
-            (delete.writes, delete.primaryWrites) = sizes
-            write = .delete(delete)
-        }
+        let write = self.lockedWrite(index, request, sizes: sizes)
         let unasked = self.options.lockLease.nanoseconds - LockOperation.renewBefore.nanoseconds
         let timeout = TimeSpan(nanoseconds: left.nanoseconds + (self.locks[index].renewal == nil ? unasked : 0))
         let transfer = TimeSpan.transfer(ofBytes: ClientRequest.write(write).valueBytes)
@@ -256,20 +248,28 @@ extension Node {
     }
 
     /// Completes the write with the context, timestamp and ballot from the locked read.
-    private mutating func lockedWrite(_ index: Int, _ request: WriteRequest) -> WriteRequest {
+    private mutating func lockedWrite(
+        _ index: Int, _ request: WriteRequest, sizes: (all: QuorumSize, primaries: QuorumSize)
+    ) -> WriteRequest {
         let read = self.locks[index].read
         let latest = self.locks[index].latest
         guard let strict = self.locks[index].strict, let ballot = strict.ballot else {
+            let request = request.with(sizes: sizes)
             if case .write(let put) = self.locks[index].purpose, !put.ifAbsent { return request }
             return self.prepared(request, after: read.record, at: read.at, latest: latest)
         }
         self.locks[index].strict?.hasProposed = true
         var put = request.asPut(limitedTo: read.record)
+        (put.writes, put.primaryWrites) = sizes
         put.proposal = WriteProposal(cluster: strict.cluster, ballot: ballot.second, isPlainSet: false)
         // A put that the client sent without a lock is not rebased on the read, because its coordinator has the
         // versions that were read. A restored value keeps its timestamp, even if it is written only when the key is
         // absent.
         if case .write(let original) = self.locks[index].purpose, !original.ifAbsent || original.skipsClientLimits {
+            return .put(put)
+        }
+        // The promises keep the record of every owner that can coordinate this write as it was read.
+        if self.locks[index].isUnanimous, self.isPreparedByStore(put, after: read.record) {
             return .put(put)
         }
         return self.prepared(.put(put), after: read.record, at: read.at, latest: latest)

@@ -131,7 +131,7 @@ extension Node {
     private func hasWaitingClients(for kind: OperationKind) -> Bool {
         switch kind {
         case .put: self.puts.count > self.writes.answered
-        case .get: self.gets.count + self.readRounds.count > 0
+        case .get: self.gets.count + self.readRounds.count + self.openRounds.count > 0
         case .forward: self.forwards.count + self.forwarding.delayedCount > 0
         case .list: self.lists.count > 0
         case .lock: self.locks.count > 0 || self.ballots.sets.count > 0
@@ -305,7 +305,7 @@ extension Node {
             case .put: self.failPuts(at: node)
             case .get:
                 self.failGets(at: node)
-                self.failRounds { $0.partner == node }
+                self.failRounds(with: node)
             case .list: self.failLists(at: node)
             case .clear: self.failClears(at: node)
             case .transaction: self.failTransactions(at: node)

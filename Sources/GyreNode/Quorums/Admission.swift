@@ -65,8 +65,9 @@ extension Node {
     }
 
     /// Coordinates a read or write on this node, or forwards it to an owner.
-    private mutating func coordinate(
-        _ request: ClientRequest, _ name: ObjectName, _ target: ReplyTarget, timeout: TimeSpan
+    mutating func coordinate(
+        _ request: ClientRequest, _ name: ObjectName, _ target: ReplyTarget, timeout: TimeSpan,
+        mayJoinRound: Bool = true
     ) {
         let needs = self.needed(by: request)
         if let failure = self.refusal(of: request, isPossible: needs != nil) {
@@ -86,6 +87,7 @@ extension Node {
         case .write(let write): if self.writesStrictly(write, route) { return }
         case .get(let get):
             route.isStrict = self.isStrict(needs.all, in: name.bucket)
+            if mayJoinRound, self.joinRound(request, get, route) { return }
             // During a ring change, only a locked read reaches a majority in both rings.
             if route.isStrict, self.otherRing != nil,
                 self.replicaSet(of: name.token, isSloppy: false, isRead: false).lists != nil

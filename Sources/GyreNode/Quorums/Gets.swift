@@ -18,7 +18,8 @@ extension Node {
         if operation.readOptions.isLoad || operation.readOptions.skipsValues { self.gets[index].hedged = true }
         self.traces.keep(self.gets.tag(index))
         self.readLocally(index)
-        let preferred = self.readPartner.flatMap { operation.replicas.place(of: $0) }
+        let partner = self.peers.quiet.isEmpty ? self.readPartner : self.promptPeer(among: operation.replicas.owners)
+        let preferred = partner.flatMap { operation.replicas.place(of: $0) }
         let step = self.gets[index].machine.start(own: operation.localIndex, preferred: preferred)
         self.follow(index, step)
     }

@@ -43,6 +43,17 @@ extension Node {
         properties?.siblings ?? SiblingRule.standard(of: bucket) == .lastWriteWins
     }
 
+    /// Whether a coordinator that has exactly `record` can prepare `put` when it stores it, which saves decoding the
+    /// record and encoding the control fields a second time.
+    ///
+    /// The coordinator evaluates the record a moment later, so no version may expire. Deletes, dated writes and
+    /// journals need more than the record.
+    func isPreparedByStore(_ put: borrowing PutRequest, after record: ByteBuffer) -> Bool {
+        let summary = try? Siblings.peek(record)
+        return summary?.hasExpiry != true && summary?.hasJournal != true && put.time == nil && !put.ifAbsent
+            && put.value.readableBytes <= self.options.wholeBytesMax && put.metadata.isWholeValue
+    }
+
     /// Prepares a write that is based on `record`, which was read at `time` and showed a value with the timestamp
     /// `latest`. The write supersedes everything that was read, even if its coordinator stores only part of that.
     mutating func prepared(_ write: WriteRequest, after record: ByteBuffer, at time: WallTime, latest: HybridTime?)

@@ -119,7 +119,8 @@ extension Node {
             dot: dot, time: put.time ?? self.clocks.cluster.date(at: self.now), expiry: expiry, metadata: metadata,
             value: put.value)
         return .put(
-            version, seen: Counter.superseded(by: put.metadata, seen: put.seen), ifAbsent: put.ifAbsent,
+            version, seen: proposal == nil ? Counter.superseded(by: put.metadata, seen: put.seen) : put.seen,
+            ifAbsent: put.ifAbsent,
             now: self.now.wall, collecting: self.collectingTime(for: put), isDated: put.time != nil,
             byRules: self.followsRules(put), skipsClientLimits: put.skipsClientLimits, proposal: proposal,
             mayDelegate: mayDelegate)

@@ -42,8 +42,8 @@ extension Node {
     /// Reads an object and sends the result to `node`. Only a read that has to wait becomes `DiskWork`.
     mutating func read(_ name: ObjectName, _ depth: ReadDepth, for node: NodeID, _ tag: UInt64, promised: WriteBallot) {
         let mayBeDeferred = self.mayDeferReads(of: name)
-        if !mayBeDeferred, let outcome = self.readCache(name, depth) {
-            return self.onReplicaRead(for: node, tag, name, promised: promised, outcome)
+        if !mayBeDeferred, let read = self.readCache(name, depth) {
+            return self.onReplicaRead(for: node, tag, name, promised: promised, read.outcome)
         }
         let work = self.diskTag(.fetch(from: node, tag: tag, name: name, promised: promised))
         if mayBeDeferred {

@@ -64,6 +64,17 @@ extension Node {
     }
 
     /// Reports the forwarded request if it was slow.
+    mutating func noteSlow(_ round: ReadRound) {
+        guard self.isSlow(since: round.started) else { return }
+        for entry in round.entries {
+            let slow = SlowRequest(
+                operation: .get, bucket: entry.name.bucket, token: entry.name.token, needed: 2, got: 2, isDone: true,
+                asked: [self.me, round.partner], localDisk: .zero, total: self.now.instant.since(round.started),
+                wasHedged: false)
+            self.event(.slow(slow))
+        }
+    }
+
     mutating func noteSlow(_ forward: ForwardOperation, isDone: Bool) {
         guard let threshold = self.options.slowThreshold, let name = forward.request.name else { return }
         let total = self.now.instant.since(forward.started)

@@ -17,8 +17,8 @@ extension Node {
     /// this step, so the caller can still record that it expects one.
     @inline(__always)
     mutating func issue(_ request: StorageRequest) {
-        if case .read(let tag, let name, let depth) = request, let outcome = self.readCache(name, depth) {
-            self.cachedReplies.append(StorageReply(tag: tag, outcome: outcome))
+        if case .read(let tag, let name, let depth) = request, let read = self.readCache(name, depth) {
+            self.cachedReplies.append(StorageReply(tag: tag, outcome: read.outcome))
         } else {
             self.effects.append(.store(request))
         }

@@ -77,6 +77,20 @@ extension Node {
         return room.takes(records.map(\.record), coordination.diskNeed) && room.fits(transaction: records)
     }
 
+    /// The put that carries out `write` on `record`, or nil for a delete that leaves no marker.
+    private mutating func put(
+        for write: WriteRequest, after record: ByteBuffer, at time: WallTime, latest: HybridTime?, isStrict: Bool
+    ) -> PutRequest? {
+        var write = write
+        if isStrict {
+            let put = write.asPut(limitedTo: record)
+            if self.isPreparedByStore(put, after: record) { return put }
+            write = .put(put)
+        }
+        guard case .put(let put) = self.prepared(write, after: record, at: time, latest: latest) else { return nil }
+        return put
+    }
+
     /// Builds the new record by applying a write to the record that was read. The write uses the dot of one holder, the
     /// author, which has issued no other dot for the key since the read.
     private mutating func makeRecord(of write: WriteRequest, in coordination: Coordination) throws(Failure) {
@@ -91,8 +105,9 @@ extension Node {
         coordination.keys[place].least = coordination.keys[place].least.raised(to: needed)
         var update = Update.delete(seen: write.seen)
         let proposal = coordination.keys[place].proposal
-        let limited = proposal == nil ? write : .put(write.asPut(limitedTo: read.record))
-        if case .put(let put) = self.prepared(limited, after: read.record, at: read.at, latest: read.latest) {
+        if let put = self.put(
+            for: write, after: read.record, at: read.at, latest: read.latest, isStrict: proposal != nil)
+        {
             let isEnding = put.metadata.isEnding
             if !isEnding { coordination.diskNeed = min(coordination.diskNeed, put.diskNeed) }
             var holders: [Coordination.Holder] = []

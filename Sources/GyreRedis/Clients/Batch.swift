@@ -18,6 +18,15 @@ final class Batch: Work {
     }
 
     /// The maximum number of scripts that are running or waiting for a thread.
+    /// What ends with a part, in a batch that joins several commands of a pipeline.
+    enum CommandEnd {
+        case none
+        /// A single command, whose keys were counted in the hot-key statistics when it arrived.
+        case ofCommand
+        /// A transaction or a script.
+        case ofBatch
+    }
+
     private static let scriptsMax = 4_096
     /// The time limit for the commands of a batch, during which other clients wait for its keys.
     private static let runMost = TimeSpan.seconds(30)
@@ -48,10 +57,8 @@ final class Batch: Work {
     private var refusal: Reply?
     /// The memory for the replies.
     private var reservation: Reservation
-    /// For a `PipelineGroup`, the end index in `parts` of each command. The batch may stop early at these indices.
-    var commandEnds: Set<Int> = []
-    /// The indices of the parts whose keys are already counted in the node's traffic.
-    var countedParts: Set<Int> = []
+    /// For a `PipelineGroup`, what ends with each part. The batch may stop early after any command.
+    var commandEnds: [CommandEnd] = []
     /// When the batch began to wait for its keys.
     private var submittedAt = Instant.start
     /// When the first command ran.
@@ -154,6 +161,10 @@ final class Batch: Work {
     // MARK: - Work
 
     var isJoined: Bool { !self.commandEnds.isEmpty }
+    private func endsCommand(afterParts count: Int) -> Bool {
+        self.isJoined && count > 0 && self.commandEnds[count - 1] != .none
+    }
+
     var requestBytes: Int { self.calls.reduce(0) { $0 + $1.arguments.keptBytes } }
 
     /// Runs the next part of the batch.
@@ -174,7 +185,7 @@ final class Batch: Work {
             self.beganAt = now
         }
         let took = now.since(self.beganAt ?? now)
-        let endsEarly = took >= Self.turnMost && self.commandEnds.contains(self.replies.count)
+        let endsEarly = took >= Self.turnMost && self.endsCommand(afterParts: self.replies.count)
         guard self.replies.count < self.parts.count, !endsEarly else {
             // The user's rights may have been revoked during a pause.
             return (took > .zero ? self.calls.refusal : nil).map(self.abandon) ?? .done
@@ -266,7 +277,7 @@ final class Batch: Work {
         for place in self.parts.indices[self.replies.count...].prefix(ScriptSequence.scriptsMax) {
             guard case .script = self.parts[place] else { break }
             count += 1
-            if withinCommand, self.commandEnds.contains(place + 1) { break }
+            if withinCommand, self.endsCommand(afterParts: place + 1) { break }
         }
         return count
     }
@@ -335,7 +346,7 @@ final class Batch: Work {
         let traffic = self.service.traffic
         let parts = self.parts.prefix(self.isJoined ? self.replies.count : .max)
         for case (let place, .command(let command, _, let names)) in parts.enumerated()
-        where !self.countedParts.contains(place) {
+        where !self.isJoined || self.commandEnds[place] != .ofCommand {
             traffic.note(names, isWrite: command.flags.contains(.write))
         }
         for script in self.scripts {

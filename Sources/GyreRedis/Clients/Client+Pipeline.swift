@@ -55,7 +55,7 @@ extension Client {
         self.schedule(command, .job(job))
         guard command.start != nil else { return }
         command.call = self.dispatched.map(self.call)
-        self.noteWaiting(command, joins: joins())
+        self.noteWaiting(command, joins: joins().map { .part($0) })
     }
 
     /// Adds a `GET` or `SET` that bypasses the executor to the pipeline.
@@ -68,21 +68,14 @@ extension Client {
         self.schedule(command, .plain(request, row, arguments))
         guard command.start != nil else { return }
         command.call = self.call(row, arguments)
-        self.noteWaiting(command, joins: .command(row, arguments, [name]))
+        self.noteWaiting(command, joins: .plain(name))
     }
 
-    /// Prepares a waiting command so that it can run in a `PipelineGroup` as `part`.
-    private func noteWaiting(_ command: PendingCommand, joins part: Batch.Part?) {
+    /// Prepares a waiting command so that it can run in a `PipelineGroup`.
+    private func noteWaiting(_ command: PendingCommand, joins joinable: Joinable?) {
         // A read under `WATCH` runs on its own, because the `Watch` must record the versions that it finds.
-        guard let part, let call = command.call, command.access.mode != .read || self.state.watch == nil else {
-            return self.noteWaiting(command, joinable: nil)
-        }
-        var names: [ObjectName] = []
-        if case .command(_, _, let commandNames) = part { names = commandNames }
-        self.noteWaiting(
-            command,
-            joinable: Joinable(
-                parts: [part], calls: [call], names: names, isExec: false, hasScript: false, isCounted: true))
+        let mayJoin = command.call != nil && (command.access.mode != .read || self.state.watch == nil)
+        self.noteWaiting(command, joinable: mayJoin ? joinable : nil)
     }
 
     /// Records that a command has to wait. A waiting write runs even if the client disconnects.
@@ -153,14 +146,26 @@ extension Client {
                 if command.values > 0 { self.pace.note(reply.bytesExpected) }
                 self.complete(command, reply)
             }
-        case .plain(let request, let row, let arguments):
-            self.service.ask(request) { response in
-                self.pace.note(response)
-                let response = self.service.host.bounded(response)
-                if let reply = Reply(plain: response) { return self.complete(command, reply, response) }
-                CommandWork.run(row, arguments, request.name.map { [$0] } ?? [], self.service) {
-                    self.complete(command, $0.reply)
-                }
+        case .plain(let request, let row, let arguments): self.ask(request, for: command, row, arguments)
+        }
+    }
+
+    /// Sends the request of a `GET` or `SET` that bypasses the executor.
+    private func ask(
+        _ request: ClientRequest, for command: PendingCommand, _ row: Command, _ arguments: Arguments, repeats: Int = 0
+    ) {
+        let host = self.service.host
+        let began = repeats == 0 ? command.startedAt : host.instant
+        host.ask(request, timeout: self.service.timeout) { response in
+            let host = self.service.host
+            if case .failed = response, host.mayRepeat(request, after: response, since: began, repeats: repeats) {
+                return self.ask(request, for: command, row, arguments, repeats: repeats + 1)
+            }
+            self.pace.note(response)
+            let response = host.bounded(response)
+            if let reply = Reply(plain: response) { return self.complete(command, reply, response) }
+            CommandWork.run(row, arguments, request.name.map { [$0] } ?? [], self.service) {
+                self.complete(command, $0.reply)
             }
         }
     }
@@ -214,10 +219,13 @@ extension Client {
     }
 
     private func resumeFollowers(of command: PendingCommand) {
-        var followers = command.followers.takeAll()
+        var followers = SmallArray<PendingCommand>()
+        swap(&followers, &command.followers)
+        if followers.count == 1 { return self.resume(followers[0]) }
         // Restore pipeline order. A command that first waited for a different one may have been appended late.
-        followers.sort { $0.number &- command.number < $1.number &- command.number }
-        for follower in followers { self.resume(follower) }
+        for follower in followers.sorted(by: { $0.number &- command.number < $1.number &- command.number }) {
+            self.resume(follower)
+        }
     }
 
     /// Sends the reply of the first command, and `-OVERLOADED` for each command that was refused directly after it.

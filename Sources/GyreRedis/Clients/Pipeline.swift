@@ -125,7 +125,7 @@ final class PendingCommand {
     /// Whether this is a write that had to wait for another command.
     var isDelayedWrite = false
     /// The commands that wait for this one to finish.
-    var followers: [PendingCommand] = []
+    var followers = SmallArray<PendingCommand>()
     /// Whether the reply is suppressed.
     var isSilent: Bool
     /// Whether the pub/sub messages held back for this client are sent after this command's reply.
@@ -243,7 +243,7 @@ struct Pipeline {
         for command in self.commands {
             command.start = nil
             command.joinable = nil
-            command.followers = []
+            command.followers = SmallArray()
         }
         self = Pipeline(head: self.head &+ UInt32(self.commands.count))
     }

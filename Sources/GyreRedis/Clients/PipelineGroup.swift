@@ -3,18 +3,36 @@ import GyreCausality
 import GyreData
 import GyreMessages
 
-/// A waiting command, expressed as parts of a `Batch`.
-struct Joinable {
-    let parts: [Batch.Part]
-    let calls: [Call]
-    /// The keys that the command declares.
-    let names: [ObjectName]
-    /// Whether the reply is an array of the replies of the parts.
-    let isExec: Bool
+/// How a waiting command can become part of a `Batch`.
+enum Joinable {
+    /// A `GET` or `SET` that bypasses the executor. Its part is built only if a batch needs it.
+    case plain(ObjectName)
+    indirect case part(Batch.Part)
+    /// A transaction or a script. If `isExec`, the reply is an array of the replies of the parts.
+    case batch(Batch, isExec: Bool)
+
+    var partCount: Int { if case .batch(let batch, _) = self { batch.parts.count } else { 1 } }
+    var isExec: Bool { if case .batch(_, let isExec) = self { isExec } else { false } }
     /// Whether the command may use keys that it has not declared.
-    let hasScript: Bool
-    /// Whether the keys were counted in the hot-key statistics when the command arrived.
-    let isCounted: Bool
+    var hasScript: Bool { if case .batch(let batch, _) = self { batch.hasScript } else { false } }
+
+    /// The tokens of the keys that the command declares.
+    var tokens: SmallArray<Token> {
+        switch self {
+        case .plain(let name):
+            var tokens = SmallArray<Token>()
+            tokens.append(name.token)
+            return tokens
+        case .part(.command(_, _, let names)): return SmallArray(names.lazy.map(\.token))
+        case .part: return SmallArray()
+        case .batch(let batch, _): return SmallArray(batch.names.lazy.map(\.token))
+        }
+    }
+}
+
+extension PendingCommand {
+    /// The user whose rights apply to a waiting command.
+    fileprivate var user: User? { if case .batch(let batch, _) = self.joinable { batch.user } else { self.call?.user } }
 }
 
 /// Waiting commands of one connection that run as one transaction. This keeps their order and needs only one commit.
@@ -24,7 +42,8 @@ struct Joinable {
 struct PipelineGroup {
     struct Member {
         let command: PendingCommand
-        let joinable: Joinable
+        let partCount: Int
+        let isExec: Bool
         /// How to start the command on its own if the group ends without having run it.
         let start: PendingCommand.Start
     }
@@ -41,7 +60,9 @@ struct PipelineGroup {
     private static let failedGroupsMax: UInt8 = 3
 
     private(set) var members: [Member] = []
-    private var tokens: Set<UInt64> = []
+    private var user: User?
+    private var tokens: Set<Token> = []
+    private var keyCount = 0
     private var partCount = 0
     private var bytes = 0
     /// How many plain `SET`s are at the end of `members`.
@@ -53,6 +74,9 @@ struct PipelineGroup {
     /// Collects `leader`, which may start now, and the following commands that can start with it.
     init(leader: PendingCommand, in pipeline: Pipeline) {
         self.isReadOnly = !leader.access.isWrite
+        self.user = leader.user
+        self.members.reserveCapacity(min(pipeline.count, Self.keysMax))
+        if !self.isReadOnly { self.tokens.reserveCapacity(min(pipeline.count, Self.keysMax)) }
         // The accesses of the unfinished commands that are not in the group.
         var outside: [KeyAccess] = []
         for (command, access) in pipeline.unfinished {
@@ -71,19 +95,22 @@ struct PipelineGroup {
     /// Adds a command if it can begin now as a part of the group.
     private mutating func admit(_ command: PendingCommand, _ access: KeyAccess, besides outside: [KeyAccess]) -> Bool {
         guard let start = command.start, let joinable = command.joinable else { return false }
-        if let first = self.members.first, first.joinable.calls[0].user !== joinable.calls[0].user { return false }
+        guard command.user === self.user else { return false }
         guard !self.isReadOnly || access.mode == .read, !outside.contains(where: access.follows) else { return false }
-        let tokens = joinable.names.map(\.token.rawValue)
-        let new = tokens.count { !self.tokens.contains($0) }
+        let tokens = joinable.tokens
+        // Reads take no locks, so a group of them need not know which keys repeat.
+        let new = self.isReadOnly ? tokens.count : tokens.count { !self.tokens.contains($0) }
         let isExtraRead = access.mode == .read && (new > 0 || joinable.hasScript || self.extraReads > 0)
         // In available mode, such a read need not keep its order.
         if isExtraRead, !access.isStrict { return false }
-        guard self.tokens.count + new <= Self.keysMax, self.partCount + joinable.parts.count <= Self.partsMax,
+        guard self.keyCount + new <= Self.keysMax, self.partCount + joinable.partCount <= Self.partsMax,
             self.bytes + command.request.bytes <= Self.bytesMax
         else { return false }
-        self.members.append(Member(command: command, joinable: joinable, start: start))
-        self.tokens.formUnion(tokens)
-        self.partCount += joinable.parts.count
+        self.members.append(
+            Member(command: command, partCount: joinable.partCount, isExec: joinable.isExec, start: start))
+        if !self.isReadOnly { for token in tokens { self.tokens.insert(token) } }
+        self.keyCount += new
+        self.partCount += joinable.partCount
         self.bytes += command.request.bytes
         self.plainSets = access.isPlainSet ? self.plainSets + 1 : 0
         self.extraReads = isExtraRead ? self.extraReads + 1 : 0
@@ -105,25 +132,43 @@ struct PipelineGroup {
         guard self.isReadOnly else { return nil }
         var names: [ObjectName] = []
         names.reserveCapacity(self.members.count)
+        let rights = self.user?.rights()
         for member in self.members {
-            guard case .plain(.get(let get), _, _) = member.start, !member.command.hasMissedRound else { return nil }
-            guard member.command.call?.refusal == nil else { return nil }
-            names.append(get.name)
+            guard case .plain(let name) = member.command.joinable, !member.command.hasMissedRound else { return nil }
+            guard rights == nil || member.command.call?.refusal == nil else { return nil }
+            names.append(name)
         }
         return names
     }
 
     /// All commands as one batch.
     func batch(_ service: RedisService) -> Batch {
-        let calls = self.members.flatMap(\.joinable.calls)
-        let parts = self.members.flatMap(\.joinable.parts)
-        let batch = Batch(parts, calls, of: calls[0].user, isReadOnly: self.isReadOnly, service)
-        var end = 0
+        var parts: [Batch.Part] = []
+        var calls: [Call] = []
+        var ends: [Batch.CommandEnd] = []
+        parts.reserveCapacity(self.partCount)
+        calls.reserveCapacity(self.partCount)
+        ends.reserveCapacity(self.partCount)
         for member in self.members {
-            if member.joinable.isCounted { batch.countedParts.insert(end) }
-            end += member.joinable.parts.count
-            batch.commandEnds.insert(end)
+            switch (member.command.joinable, member.command.call) {
+            case (.batch(let batch, _)?, _):
+                parts += batch.parts
+                calls += batch.calls
+                ends += repeatElement(.none, count: batch.parts.count - 1)
+                ends.append(.ofBatch)
+                continue
+            case (.plain(let name)?, let call?):
+                parts.append(.command(call.command, call.arguments, [name]))
+                calls.append(call)
+            case (.part(let part)?, let call?):
+                parts.append(part)
+                calls.append(call)
+            default: preconditionFailure("a member of a group cannot join a batch")
+            }
+            ends.append(.ofCommand)
         }
+        let batch = Batch(parts, calls, of: calls[0].user, isReadOnly: self.isReadOnly, service)
+        batch.commandEnds = ends
         return batch
     }
 
@@ -132,7 +177,7 @@ struct PipelineGroup {
     func dissolve(failedPart: Int?) {
         var start = 0
         for member in self.members {
-            let places = start..<start + member.joinable.parts.count
+            let places = start..<start + member.partCount
             start = places.upperBound
             member.command.failedGroups += 1
             let isSuspect = failedPart.map { places.contains($0) } ?? true
@@ -173,18 +218,20 @@ extension Client {
     /// Runs a group of `GET`s as a read round. From the first one that it does not serve, they form a new group.
     private func beginRound(of group: PipelineGroup, _ names: [ObjectName]) {
         let host = self.service.host
-        var replies = [Reply?](repeating: nil, count: names.count)
-        var waiting = names.count
+        var replies = [Reply](repeating: .null, count: names.count)
+        var progress = (waiting: names.count, served: names.count)
         host.readRound(names) { place, response in
+            var reply: Reply?
             switch host.bounded(response) {
-            case .found, .notFound: replies[place] = Reply(plain: response)
+            case .found, .notFound: reply = Reply(plain: response)
             default: break
             }
-            waiting -= 1
-            guard waiting == 0 else { return }
-            let served = replies.prefix { $0 != nil }.compactMap { $0 }
-            for member in group.members.dropFirst(served.count) { member.command.hasMissedRound = true }
-            self.end(group, replies: served)
+            if let reply { replies[place] = reply } else { progress.served = min(progress.served, place) }
+            progress.waiting -= 1
+            guard progress.waiting == 0 else { return }
+            replies.removeSubrange(progress.served...)
+            for member in group.members.dropFirst(progress.served) { member.command.hasMissedRound = true }
+            self.end(group, replies: replies)
         }
     }
 
@@ -195,11 +242,10 @@ extension Client {
             var rest = all[...]
             var replies: [Reply] = []
             for member in group.members where !rest.isEmpty {
-                let joinable = member.joinable
-                let partReplies = Array(rest.prefix(joinable.parts.count))
-                precondition(partReplies.count == joinable.parts.count, "a batch has ended within a command")
+                let partReplies = rest.prefix(member.partCount)
+                precondition(partReplies.count == member.partCount, "a batch has ended within a command")
                 rest = rest.dropFirst(partReplies.count)
-                replies.append(joinable.isExec ? .array(partReplies) : partReplies[0])
+                replies.append(member.isExec ? .array(Array(partReplies)) : partReplies[partReplies.startIndex])
             }
             return replies
         case .failure(let refusal):
@@ -217,11 +263,15 @@ extension Client {
         let left = group.members.dropFirst(replies.count).filter { self.pipeline.contains($0.command) }
         // The commands in `left` keep their `update` access, or a new command could overtake those that wait for them.
         for member in left { member.command.start = member.start }
-        for (member, reply) in zip(group.members, replies) {
-            if member.command.values > 0 { self.pace.note(reply.bytesExpected) }
+        for place in replies.indices {
+            let command = group.members[place].command
+            if command.values > 0 { self.pace.note(replies[place].bytesExpected) }
             // The metrics count a `GET` of a missing key as a miss.
-            let isMiss = if case (.plain, .null) = (member.start, reply) { true } else { false }
-            self.complete(member.command, reply, isMiss ? .notFound(context: VersionVector()) : nil)
+            var response: ClientResponse?
+            if case .null = replies[place], case .plain = group.members[place].start {
+                response = .notFound(context: VersionVector())
+            }
+            self.complete(command, replies[place], response)
         }
         for member in left { self.resume(member.command) }
     }

@@ -227,10 +227,7 @@ extension Client {
             })
         guard pending.start != nil else { return }
         let mayJoin = batch.watch == nil && !hasLater && !delaysMessages && !batch.parts.isEmpty
-        let joinable = Joinable(
-            parts: batch.parts, calls: batch.calls, names: batch.names, isExec: isExec, hasScript: batch.hasScript,
-            isCounted: false)
-        self.noteWaiting(pending, joinable: mayJoin ? joinable : nil)
+        self.noteWaiting(pending, joinable: mayJoin ? .batch(batch, isExec: isExec) : nil)
     }
 
     /// Sends the replies of an isolated `EXEC`, and runs the commands that were deferred until after the commit.

@@ -16,6 +16,7 @@ struct Owners {
     private let key: ObjectName
     private let mistake: Mistake?
     private let kind: Shown.Kind?
+    private let leavesPutsToStore: Bool
     private var random: SeededRandom
     private var twin = Twin()
     private var records = [Siblings](repeating: Siblings(), count: 3)
@@ -29,6 +30,7 @@ struct Owners {
     init(seed: UInt64, _ mistake: Mistake? = nil) throws {
         (self.key, self.mistake, self.random) = (try name("k"), mistake, SeededRandom(seed: seed))
         self.kind = [.string, .set, .hash, nil][Int(seed % 4)]
+        self.leavesPutsToStore = mistake == nil && seed / 4 % 2 == 1
     }
 
     /// The first difference from the twin in a random history.
@@ -145,6 +147,10 @@ struct Owners {
             var put = write.prepared(
                 after: self.mistake == .writeFromOwnDisk ? self.records[owner] : read, readAt: self.now, now: self.now,
                 birth: birth)
+            // A coordinator that has exactly what was read may prepare the put itself.
+            let mayStore =
+                read == self.records[owner] && read.versions.allSatisfy { $0.expiry == nil && $0.journal == nil }
+            if self.leavesPutsToStore, mayStore, write.asPut.metadata.isWholeValue { put = write.asPut }
             if self.mistake == .oldRules {
                 (put.value, put.metadata) = (
                     write.asPut.value,

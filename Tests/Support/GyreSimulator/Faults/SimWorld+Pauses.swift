@@ -123,7 +123,7 @@ extension SimWorld {
         case .tick(let index, _), .frame(_, let index, _, _), .disconnect(let index, _, _), .closed(let index, _, _),
             .diskRead(let index, _, _, _), .diskAnswer(let index, _, _), .diskWrite(let index, _),
             .diskSync(let index, _), .request(_, _, let index), .redis(let index, _, _), .rest(let index, _),
-            .exit(let index, _):
+            .exit(let index, _), .turnEnds(let index, _):
             return self.keep(event, ifPaused: index)
         case .response, .clientWakes, .clientTimeout, .fault, .strike, .mend, .start, .resume, .race, .redisClient,
             .strictClient, .backup, .operatorSpeaks, .modeSwitch, .heal, .cure, .pauseAgain:

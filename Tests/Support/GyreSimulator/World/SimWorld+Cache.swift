@@ -17,10 +17,10 @@ extension SimWorld {
             guard self.plan.cachesAllReads || random.chance(1, in: 2) else { return nil }
             let request = StorageRequest.read(StorageTag(rawValue: 0), name, depth)
             let outcome = machine.disk.read(request).outcome
-            if case .refused = outcome { return nil }
+            guard let read = CachedRead(outcome) else { return nil }
             self.trace?.onDisk(request, outcome, at: machine.index)
             self.marks[.cacheHit, default: 0] += 1
-            return outcome
+            return read
         }
     }
 }

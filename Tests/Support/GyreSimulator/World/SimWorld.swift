@@ -225,6 +225,8 @@ final class SimWorld {
         case .diskAnswer(let node, let incarnation, let reply):
             guard self.nodes[node].incarnationNumber == incarnation, self.nodes[node].incarnation != nil else { return }
             try self.feed(node, .storage(reply))
+        case .turnEnds(let node, let incarnation):
+            if self.nodes[node].incarnationNumber == incarnation { try self.feed(node, .turnEnded) }
         case .diskWrite(let node, let incarnation): try self.onDiskWrite(node, incarnation: incarnation)
         case .diskSync(let node, let incarnation): try self.onDiskSync(node, incarnation: incarnation)
         case .request(let operation, let attempt, let node): try self.onRequest(operation, attempt, node: node)
@@ -266,11 +268,16 @@ final class SimWorld {
         let isTick = if case .tick = input { true } else { false }
         if !isTick { machine.steps += 1 }
         self.effects.removeAll(keepingCapacity: true)
+        let hadOpenRounds = incarnation.node.hasOpenRounds
         incarnation.node.step(
             input, at: machine.clocks(at: self.queue.now), random: &incarnation.random, into: &self.effects)
         // `checkInvariants` visits every operation in flight. A trial has so many that it is checked only on ticks.
         if isTick || !self.plan.usesServerDefaults, let wrong = incarnation.node.checkInvariants() {
             throw Violation("INV 16", "on node \(index): \(wrong)")
+        }
+        if !hadOpenRounds, incarnation.node.hasOpenRounds {
+            let span = TimeSpan.microseconds(self.random.within(0...200))
+            self.queue.schedule(.turnEnds(node: index, incarnation: machine.incarnationNumber), after: span)
         }
         try self.carryOut(self.effects, of: index)
         if case .peerUp(let node, _) = input { machine.incarnation?.redis?.service.onPeerUp(node) }

@@ -8,6 +8,8 @@ import NIOCore
 enum WorldEvent {
     /// A node's periodic tick.
     case tick(node: Int, incarnation: UInt64)
+    /// A node has handled all inputs that were ready.
+    case turnEnds(node: Int, incarnation: UInt64)
     /// A frame arrives over connection number `connection` of the pair.
     case frame(from: Int, to: Int, connection: UInt64, ByteBuffer)
     /// A handshake completes.

@@ -1,0 +1,40 @@
+import GyreCausality
+package import NIOCore
+
+/// The answer to a read from memory. Unlike a `StorageOutcome`, it is small enough to be returned in registers.
+package enum CachedRead: Equatable, Sendable {
+    case absent
+    case digest(RecordDigest)
+    case record(ByteBuffer, RecordDigest)
+
+    /// The part of `record` that a read at `depth` returns.
+    package init(_ record: ObjectRecord, depth: ReadDepth) {
+        switch depth {
+        case .digest, .headDigest: self = .digest(record.digest)
+        case .record: self = .record(record.body, record.digest)
+        case .tail(let mark): self = .record(record.tail(after: mark), record.digest)
+        case .head:
+            let head = Siblings.head(ofRecordBeginningWith: record.body, recordBytes: record.body.readableBytes)
+            self = .record(head ?? record.tail(after: .start), record.digest)
+        }
+    }
+
+    /// Returns nil if the outcome is not that of a successful read.
+    package init?(_ outcome: StorageOutcome) {
+        switch outcome {
+        case .absent: self = .absent
+        case .digest(let digest): self = .digest(digest)
+        case .record(let record, let digest): self = .record(record, digest)
+        default: return nil
+        }
+    }
+
+    /// The same answer as the disk would give it.
+    package var outcome: StorageOutcome {
+        switch self {
+        case .absent: .absent
+        case .digest(let digest): .digest(digest)
+        case .record(let record, let digest): .record(record, digest)
+        }
+    }
+}
