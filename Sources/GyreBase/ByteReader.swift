@@ -113,6 +113,12 @@ package struct ByteReader {
         return count
     }
 
+    /// The last `count` bytes that were read. They are valid only as long as the reader is.
+    @inline(__always)
+    package func bytes(ofLast count: Int) -> UnsafeRawBufferPointer {
+        UnsafeRawBufferPointer(start: self.bytes.baseAddress?.advanced(by: self.offset &- count), count: count)
+    }
+
     /// The last `count` bytes that were read, as a slice.
     package func slice(ofLast count: Int) -> ByteBuffer {
         guard let slice = self.source.getSlice(at: self.source.readerIndex + self.offset - count, length: count) else {
@@ -157,7 +163,7 @@ package struct ByteReader {
 
     /// The hash of the last `count` bytes that were read, under `seed`.
     package func xxh3(ofLast count: Int, seed: UInt64 = 0) -> UInt64 {
-        StableHash.xxh3(UnsafeRawBufferPointer(rebasing: self.bytes[self.offset - count..<self.offset]), seed: seed)
+        StableHash.xxh3(self.bytes(ofLast: count), seed: seed)
     }
 
     /// Throws if unread bytes remain.

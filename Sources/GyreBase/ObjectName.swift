@@ -107,3 +107,18 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
         self.token = Token(rawValue: reader.xxh3(ofLast: key.readableBytes, seed: seed))
     }
 }
+
+extension [ObjectName] {
+    /// The names in storage order, without duplicates.
+    package var sortedDistinct: [ObjectName] {
+        if self.indices.dropFirst().allSatisfy({ self[$0 - 1] < self[$0] }) { return self }
+        var names = self.sorted()
+        var count = 1
+        for index in names.indices.dropFirst() where names[index] != names[count - 1] {
+            names.swapAt(count, index)
+            count += 1
+        }
+        if count < names.count { names.removeLast(names.count - count) }
+        return names
+    }
+}

@@ -11,7 +11,7 @@ package struct Ballots: Hashable, Sendable {
         package let cluster: ClusterID
         package let ballot: WriteBallot
         /// The versions that were proposed under the ballot and have not been superseded, sorted.
-        package internal(set) var pinned: [Dot]
+        package internal(set) var pinned: SmallArray<Dot>
     }
 
     /// The maximum number of clusters in one record.
@@ -82,7 +82,8 @@ extension Siblings {
             unmarked.append(version.dot)
         }
         self.ballots.unmarked = unmarked
-        self.ballots.set(Ballots.Entry(cluster: cluster, ballot: ballot, pinned: self.versions.map(\.dot)))
+        self.ballots.set(
+            Ballots.Entry(cluster: cluster, ballot: ballot, pinned: SmallArray(self.versions.lazy.map(\.dot))))
     }
 
     /// Whether all versions are marked and no other cluster pins one, so that a higher ballot of `cluster` can drop

@@ -33,7 +33,9 @@ extension Ballots {
         writer.writeCounted(body.finish())
     }
 
-    private static func encode(_ dots: [Dot], within versions: [Version], into writer: inout ByteWriter) {
+    private static func encode(
+        _ dots: some Swift.Collection<Dot>, within versions: [Version], into writer: inout ByteWriter
+    ) {
         writer.writeVarint(UInt64(dots.count))
         for index in versions.indices where dots.contains(versions[index].dot) { writer.writeVarint(UInt64(index)) }
     }
@@ -67,15 +69,16 @@ extension Ballots {
             let pinned = try Self.dots(decoding: &reader, within: versions)
             self.entries.append(Entry(cluster: cluster, ballot: ballot, pinned: pinned))
         }
-        self.unmarked = try Self.dots(decoding: &reader, within: versions)
+        for dot in try Self.dots(decoding: &reader, within: versions) { self.unmarked.append(dot) }
         guard length == UInt64(before - reader.readableBytes), self.unmarked.allSatisfy(self.pins) else {
             throw .invalid(field: "ballots")
         }
     }
 
-    private static func dots(decoding reader: inout ByteReader, within versions: [Version]) throws(DecodeError) -> [Dot]
+    private static func dots(decoding reader: inout ByteReader, within versions: [Version]) throws(DecodeError)
+        -> SmallArray<Dot>
     {
-        var dots: [Dot] = []
+        var dots = SmallArray<Dot>()
         var least: UInt64 = 0
         for _ in 0..<(try reader.readVarint()) {
             let index = try reader.readVarint()

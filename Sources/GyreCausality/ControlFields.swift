@@ -72,6 +72,7 @@ enum ControlField: UInt8 {
     var bit: UInt16 { 1 &<< UInt16(self.rawValue) }
 
     /// The field with this name, or nil if there is none.
+    @inline(__always)
     init?(named name: UnsafeRawBufferPointer) {
         guard name.count > 1 else { return nil }
         switch name[1] {
@@ -122,7 +123,7 @@ extension VersionMetadata {
     var hasControlsBesidesOrigin: Bool { self.hasControls && self.summary.controls != ControlField.origin.bit }
 
     /// Whether the control field is present.
-    func has(_ field: ControlField) -> Bool { self.summary.controls & field.bit != 0 }
+    func has(_ field: ControlField) -> Bool { self.summary.has(field) }
 
     /// The value of a control field. A long value is stored in several fields of the same name, which are concatenated.
     @inline(__always)

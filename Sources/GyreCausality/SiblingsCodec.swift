@@ -11,6 +11,12 @@ package struct SiblingsSummary: Hashable, Sendable {
     package let hasJournal: Bool
 }
 
+/// What the storage engine must know of a record's only version.
+package struct VersionOutline: Equatable, Sendable {
+    package let hasExpiry: Bool
+    package let hasFieldsEnd: Bool
+}
+
 /// The frozen numbers of the encoding; docs/internals/storage-format.md shows the bytes. Never renumber.
 private enum Format {
     /// The version of the format, in the low four bits of the first byte.
@@ -116,6 +122,22 @@ extension Siblings {
         return try VersionVector(decoding: &reader)
     }
 
+    /// Whether the context of an encoded record covers all that `other` covers. False for a malformed record.
+    package static func context(of record: ByteBuffer, descendsFrom other: VersionVector) -> Bool {
+        var reader = ByteReader(record)
+        do throws(DecodeError) {
+            _ = try self.readSummary(from: &reader)
+            var uncovered = other.entries.count
+            for _ in 0..<(try VersionVector.readCount(from: &reader)) {
+                let entry = try VersionVector.readEntry(from: &reader, after: nil)
+                guard uncovered > 0 else { break }
+                let wanted = other.entries[other.entries.count - uncovered]
+                if wanted.node == entry.node, wanted.counter <= entry.counter { uncovered -= 1 }
+            }
+            return uncovered == 0
+        } catch { return false }
+    }
+
     /// Builds a copy of a record with an empty value, given only its first bytes (`beginning`) and its total size.
     /// Returns nil unless the record has exactly one version, which is not a journal, and `beginning` contains
     /// everything before the value.
@@ -127,7 +149,7 @@ extension Siblings {
             (try? reader.readFixed(as: UInt64.self)) != nil, let flags = try? reader.readFixed(as: UInt8.self)
         else { return nil }
         if flags & Format.expiry != 0, (try? reader.readVarint()) == nil { return nil }
-        if flags & Format.metadata != 0, (try? VersionMetadata(decoding: &reader)) == nil { return nil }
+        if flags & Format.metadata != 0, (try? VersionMetadata.skip(in: &reader)) == nil { return nil }
         let headBytes = beginning.readableBytes - reader.readableBytes
         guard let valueBytes = try? reader.readVarint(),
             Int(exactly: valueBytes) == recordBytes - (beginning.readableBytes - reader.readableBytes)
@@ -175,20 +197,23 @@ extension Siblings {
     }
 
     /// Checks, without allocating, that `incoming` is a well-formed record with one version, and that merging it into
-    /// `stored` is certain to yield exactly `incoming`. Returns that version if so, and nil if a merge must decide.
+    /// `stored` is certain to yield exactly `incoming`. Returns nil if a merge must decide.
     ///
     /// The new context must cover the stored one, and the stored context must not cover the new version.
-    package static func version(of incoming: ByteBuffer, ifItReplaces stored: ByteBuffer) -> Version? {
+    package static func outline(of incoming: ByteBuffer, ifItReplaces stored: ByteBuffer) -> VersionOutline? {
         guard self.ballotsAllow(incoming, toReplace: stored) else { return nil }
         var reader = ByteReader(incoming)
         do throws(DecodeError) {
             let summary = try self.readSummary(from: &reader)
             guard summary.versionCount == 1, !summary.hasJournal,
-                let dot = try self.readNewDot(from: &reader, after: stored)
+                try self.readNewDot(from: &reader, after: stored) != nil
             else { return nil }
-            let version = try Version(dot: dot, decodingContent: &reader)
+            let (flags, expiry) = try Version.readExpiry(from: &reader)
+            let metadata = flags & Format.metadata == 0 ? nil : try Version.skipMetadata(in: &reader)
+            _ = try reader.skipCounted(bytesMax: Version.valueBytesMax)
             try reader.requireEnd()
-            return version.journal == nil && (version.expiry != nil) == summary.hasExpiry ? version : nil
+            guard metadata?.has(.journal) != true, (expiry != nil) == summary.hasExpiry else { return nil }
+            return VersionOutline(hasExpiry: summary.hasExpiry, hasFieldsEnd: metadata?.has(.fieldsEnd) ?? false)
         } catch {
             return nil
         }
@@ -319,7 +344,7 @@ extension Siblings {
                 guard let (flags, expiry) = try? Version.readExpiry(from: &content), expiry ?? .max > time.milliseconds
                 else { return false }
                 return flags & Format.metadata == 0
-                    || (try? VersionMetadata(decoding: &content))?.summary.collectionKind != .hash
+                    || (try? VersionMetadata.skip(in: &content))?.collectionKind != .hash
             }
     }
 
@@ -374,6 +399,10 @@ extension Siblings {
 }
 
 extension Version {
+    package var outline: VersionOutline {
+        VersionOutline(hasExpiry: self.expiry != nil, hasFieldsEnd: self.metadata.hasFieldsEnd)
+    }
+
     /// An upper bound on the encoded size, including the dot.
     var encodedBytesMax: Int {
         49 + (self.metadata.isEmpty ? 0 : self.metadata.encodedBytesMax) + self.value.readableBytes
@@ -398,18 +427,16 @@ extension Version {
     /// Reads what `encodeContent` wrote.
     init(dot: Dot, decodingContent buffer: inout ByteReader) throws(DecodeError) {
         let time = HybridTime(rawValue: try buffer.readFixed(as: UInt64.self))
-        let flags = try buffer.readFixed(as: UInt8.self)
-        guard flags & ~(Format.expiry | Format.metadata) == 0 else { throw .invalid(field: "version flags") }
-        var expiry: WallTime?
-        if flags & Format.expiry != 0 { expiry = WallTime(milliseconds: try buffer.readVarint()) }
+        let (flags, expiry) = try Self.readFlagsAndExpiry(from: &buffer)
         var metadata = VersionMetadata.none
         if flags & Format.metadata != 0 {
-            metadata = try VersionMetadata(decoding: &buffer)
-            // Empty metadata would otherwise have two encodings.
-            if metadata.isEmpty { throw .invalid(field: "version flags") }
+            let before = buffer.readableBytes
+            let summary = try Self.skipMetadata(in: &buffer)
+            metadata = VersionMetadata(encoded: buffer.slice(ofLast: before - buffer.readableBytes), summary)
         }
         let value = try buffer.readCounted(bytesMax: Self.valueBytesMax)
-        self.init(dot: dot, time: time, expiry: expiry, metadata: metadata, value: value)
+        self.init(
+            dot: dot, time: time, expiry: expiry.map { WallTime(milliseconds: $0) }, metadata: metadata, value: value)
     }
 
     /// Reads what `encodeContent` wrote before the metadata, and skips the time.
@@ -418,8 +445,27 @@ extension Version {
         flags: UInt8, expiry: UInt64?
     ) {
         _ = try buffer.readFixed(as: UInt64.self)
+        return try self.readFlagsAndExpiry(from: &buffer)
+    }
+
+    @inline(__always)
+    private static func readFlagsAndExpiry(from buffer: inout ByteReader) throws(DecodeError) -> (
+        flags: UInt8, expiry: UInt64?
+    ) {
         let flags = try buffer.readFixed(as: UInt8.self)
+        guard flags & ~(Format.expiry | Format.metadata) == 0 else { throw .invalid(field: "version flags") }
         return (flags, flags & Format.expiry == 0 ? nil : try buffer.readVarint())
+    }
+
+    @inline(__always)
+    fileprivate static func skipMetadata(in buffer: inout ByteReader) throws(DecodeError) -> VersionMetadata.Summary {
+        let before = buffer.readableBytes
+        let summary = try VersionMetadata.skip(in: &buffer)
+        // Empty metadata would otherwise have two encodings.
+        guard before - buffer.readableBytes > VersionMetadata.none.encodedBytesMax else {
+            throw .invalid(field: "version flags")
+        }
+        return summary
     }
 
     /// Extracts the value from what `encodeContent` wrote, skipping most other fields. Nil for malformed input.

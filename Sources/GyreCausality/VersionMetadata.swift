@@ -50,6 +50,8 @@ package struct VersionMetadata: Hashable, Sendable {
         /// Whether the last field is a control field. Otherwise no field counts as one.
         var hasControls = false
         var collectionKind: Collection.Kind?
+
+        func has(_ field: ControlField) -> Bool { self.controls & field.bit != 0 }
     }
 
     /// The content type, not interpreted; empty when the client gave none.
@@ -80,24 +82,15 @@ package struct VersionMetadata: Hashable, Sendable {
 
     private init() { self.storage = nil }
 
-    /// `bytes` must be a valid encoding. It is not checked.
-    init(encoded bytes: ByteBuffer) { self.init(encoded: bytes, bytes.withUnsafeReadableBytes(Self.summary)) }
-
     /// `bytes` must be a valid encoding, and `summary` must describe it.
     init(encoded bytes: ByteBuffer, _ summary: Summary) {
-        invariant(summary == bytes.withUnsafeReadableBytes(Self.summary), "the summary of metadata is wrong")
+        invariant(summary == Self.summary(of: bytes), "the summary of metadata is wrong")
         self.storage = bytes.readableBytes == 2 ? nil : Storage(bytes, summary)
     }
 
-    private static func summary(of bytes: UnsafeRawBufferPointer) -> Summary {
-        var walk = Walk(bytes)
-        var summary = Summary(collectionKind: Collection.Kind(contentType: walk[walk.type]))
-        while let (name, _) = walk.next() {
-            summary.hasControls = walk[name].first == 0
-            summary.controls |= ControlField(named: walk[name])?.bit ?? 0
-        }
-        if !summary.hasControls { summary.controls = 0 }
-        return summary
+    private static func summary(of bytes: ByteBuffer) -> Summary? {
+        var reader = ByteReader(bytes)
+        return try? Self.skip(in: &reader)
     }
 
     /// Creates metadata from a client's values. Throws if a limit is exceeded.
@@ -121,7 +114,8 @@ package struct VersionMetadata: Hashable, Sendable {
             writer.writeCounted(field.name)
             writer.writeCounted(field.value)
         }
-        self.init(encoded: writer.finish())
+        var reader = ByteReader(writer.finish())
+        try self.init(decoding: &reader)
     }
 
     /// Whether there is no content type and no field.
@@ -139,16 +133,27 @@ package struct VersionMetadata: Hashable, Sendable {
     /// Reads what `encode` wrote, without copying the bytes. Throws if a size or count limit is exceeded.
     package init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let before = buffer.readableBytes
-        _ = try buffer.skipCounted(bytesMax: Self.contentTypeBytesMax)
+        let summary = try Self.skip(in: &buffer)
+        self.init(encoded: buffer.slice(ofLast: before - buffer.readableBytes), summary)
+    }
+
+    /// Validates and skips what `encode` wrote.
+    static func skip(in buffer: inout ByteReader) throws(DecodeError) -> Summary {
+        let typeBytes = try buffer.skipCounted(bytesMax: Self.contentTypeBytesMax)
+        var summary = Summary(collectionKind: Collection.Kind(contentType: buffer.bytes(ofLast: typeBytes)))
         let count = try buffer.readVarint()
         guard count <= UInt64(Self.storedFieldsMax) else {
             throw .tooMany(count: count, countMax: UInt64(Self.storedFieldsMax))
         }
         for _ in 0..<Int(count) {
             let nameBytes = try buffer.skipCounted(bytesMax: Self.fieldBytesMax)
+            let name = buffer.bytes(ofLast: nameBytes)
+            summary.hasControls = name.first == 0
+            summary.controls |= ControlField(named: name)?.bit ?? 0
             _ = try buffer.skipCounted(bytesMax: Self.fieldBytesMax - nameBytes)
         }
-        self.init(encoded: buffer.slice(ofLast: before - buffer.readableBytes))
+        if !summary.hasControls { summary.controls = 0 }
+        return summary
     }
 
     /// An iterator over validated metadata bytes. The limits ensure that a length takes at most two bytes, and the

@@ -339,16 +339,15 @@ package final class Execution {
 
     private func apply(to keys: some Sequence<KeyState>) {
         self.ticket?.hasLocks = true
-        var transaction = Transaction(
+        self.transaction.restart(
             at: self.executor.store.clusterTime, seed: self.executor.random.next(),
             wantsEvents: self.executor.wantsEvents)
-        transaction.node = self.executor.store.nodeID
-        transaction.maySeal = self.maySeal
-        transaction.sealingRule = self.executor.sealingRule
-        if self.way != .unlocked { transaction.sealingTable = self.executor.store.sealingTable }
-        transaction.allowsUndo = self.allowsUndo
-        for key in keys { transaction.add(key) }
-        swap(&self.transaction, &transaction)
+        self.transaction.node = self.executor.store.nodeID
+        self.transaction.maySeal = self.maySeal
+        self.transaction.sealingRule = self.executor.sealingRule
+        if self.way != .unlocked { self.transaction.sealingTable = self.executor.store.sealingTable }
+        self.transaction.allowsUndo = self.allowsUndo
+        for key in keys { self.transaction.add(key) }
         self.applied = 0
         self.appliedAt = self.forwardAt
         guard self.executor.store.isTurnOver else { return self.resume() }

@@ -220,7 +220,7 @@ package final class Executor {
 
     /// Runs `work` on the keys in `names`, which may contain duplicates.
     package func run(_ work: any Work, on names: [ObjectName], _ mode: Mode) {
-        let job = Job(work: work, names: names.count > 1 ? Set(names).sorted() : names, mode: mode)
+        let job = Job(work: work, names: names.sortedDistinct, mode: mode)
         guard !mode.contains(.readOnly) else { return Execution(self, job.names, mode, jobs: [job]).begin() }
         guard let window = self.admissionWindow(for: job.names, mode) else { return self.enqueue(job) }
         // Admit a job before it is queued. If jobs were joined while they waited for admission, they would lock many
@@ -282,8 +282,11 @@ package final class Executor {
             mode = mode.intersection(job.mode).union(mode.union(job.mode).intersection(.atomic))
         }
         queue.waiting.removeFirst(jobs.count)
-        if jobs.count > 1 { names = Set(names).sorted() }
-        queue.names = names.filter { self.transactionQueues[$0] == nil }
+        if jobs.count > 1 { names = names.sortedDistinct }
+        queue.names = names
+        if names.contains(where: { self.transactionQueues[$0] != nil }) {
+            queue.names.removeAll { self.transactionQueues[$0] != nil }
+        }
         for name in queue.names { self.transactionQueues[name] = queue }
         let execution = Execution(self, names, mode, jobs: jobs, queue: queue)
         let window = self.admissionWindow(for: names, mode)

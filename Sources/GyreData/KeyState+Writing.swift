@@ -115,13 +115,14 @@ extension KeyState {
         }
         if let kind = self.kind {
             // Another region can replay only those journal entries that list removed increments (`HiddenNumbers`).
-            let isListed = self.stored?.version.listsHiddenNumbers ?? false
-            let listsHidden = byRules && (isListed || isLinked)
+            let listsHidden = byRules && (isLinked || self.stored?.version.listsHiddenNumbers ?? false)
             try self.encode(
                 kind, into: &put, &intent, mayAppend: mayAppend, byRules: byRules, listsHidden: listsHidden,
                 wholeBytesMax,
                 removalTime: min(self.now, removalTime))
-            if !self.isHollow || self.hasOtherMembers, let members = self.members {
+            if !self.isHollow || self.hasOtherMembers, self.members?.hasExpiringMembers == true,
+                let members = self.members
+            {
                 put.metadata = put.metadata.noting(fieldsOf: members)
             }
         } else if let pages = self.pages {

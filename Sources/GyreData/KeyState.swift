@@ -153,14 +153,21 @@ package struct KeyState: Sendable {
                 self.pages = string
                 self.writtenRanges = []
             }
-            guard self.kind != nil, !isHead, (try? self.load(byName: true)) != nil else { return }
-            self.hasJudgedExpiry = self.members?.hasExpiringMembers ?? false
-            if self.hasJudgedExpiry, let fieldsAt { self.now = min(self.now, fieldsAt.milliseconds) }
-            guard self.members?.isEmpty(at: self.now) ?? false else { return }
-            (self.isHollow, self.isReplaced, self.value, self.kind, self.expiry) = (true, true, nil, nil, nil)
+            if self.kind != nil, !isHead { self.judgeMembers(at: fieldsAt) }
         case .failed(let failure): throw failure
         default: throw .unexpectedResponse
         }
+    }
+
+    /// Decodes the collection, and marks the key as absent if it has no visible members.
+    private mutating func judgeMembers(at fieldsAt: WallTime?) {
+        guard (try? self.load(byName: true)) != nil else { return }
+        self.hasJudgedExpiry = self.members?.hasExpiringMembers ?? false
+        if self.hasJudgedExpiry, let fieldsAt { self.now = min(self.now, fieldsAt.milliseconds) }
+        guard self.hasJudgedExpiry ? self.members?.isEmpty(at: self.now) == true : self.members?.size == 0 else {
+            return
+        }
+        (self.isHollow, self.isReplaced, self.value, self.kind, self.expiry) = (true, true, nil, nil, nil)
     }
 
     // MARK: - Reading
@@ -182,6 +189,11 @@ package struct KeyState: Sendable {
 
     /// Returns `bytes` and `footprint`. It is `mutating` so that an element of an array is not copied for the call.
     mutating func measure() -> (bytes: Int, footprint: Int) { (self.bytes, self.footprint) }
+
+    /// See `Transaction.measureRoom`.
+    mutating func measureRoom() -> (kind: Collection.Kind?, bytes: Int) {
+        (self.kind, (self.exists ? self.collectionBytesMax : Collection.bytesMax) - self.bytes)
+    }
 
     /// Returns the `footprint` of a string that is written whole or of a collection that was replaced, and otherwise 0.
     mutating func measureRewrite() -> Int {
@@ -350,24 +362,30 @@ package struct KeyState: Sendable {
     ) throws(KeyError) -> Result {
         guard !self.exists || self.kind == kind else { throw .wrongType }
         if self.exists { try self.load(byName: byName) }
-        // The members are taken out, because a second reference would make each change copy them.
-        var members = (self.exists ? self.members.take() : nil) ?? Collection(kind)
-        let before = members.changeCount
-        let putCount = members.putCount
-        let extent = members.extent
-        let result = body(&members)
-        if members.changeCount == before {
-            if self.exists { self.members = members }
-        } else if members.isEmpty(at: self.now) {
-            self.remove()
-        } else {
-            if members.putCount != putCount { self.gainedAt = self.access }
-            if members.extent >= extent { self.hasGrown = true }
+        let now = self.now
+        let stored = self.exists ? self.members?.apply(body, at: now) : nil
+        let (result, effect) = stored ?? self.createMembers(kind, body)
+        switch effect {
+        case .unchanged: break
+        case .emptied: self.remove()
+        case .changed(let hasPut, let hasShrunk):
+            if hasPut { self.gainedAt = self.access }
+            if !hasShrunk { self.hasGrown = true }
             self.expiry = self.keptExpiry
-            (self.value, self.kind, self.members) = (ByteBuffer(), kind, members)
+            (self.value, self.kind) = (ByteBuffer(), kind)
             (self.edit, self.changedAt) = (.members, self.access)
         }
         return result
+    }
+
+    /// Lets `body` fill a new collection, and keeps that unless it remains empty.
+    private mutating func createMembers<Result>(_ kind: Collection.Kind, _ body: (inout Collection) -> Result) -> (
+        Result, MembersEffect
+    ) {
+        var members = Collection(kind)
+        let (result, effect) = members.apply(body, at: self.now)
+        if case .changed = effect { self.members = members }
+        return (result, effect)
     }
 
     /// Sets the expiry of an existing key, or removes it if `expiry` is nil. An expiry in the past deletes the key.
@@ -453,9 +471,6 @@ package struct KeyState: Sendable {
 }
 
 extension Collection {
-    /// A size that every removal lowers. Lists use their length, because a pop may not shrink a long list's record.
-    fileprivate var extent: Int { self.kind == .list ? self.length : self.bytes }
-
     /// Adds to a hash field and returns the sum. A missing field counts as 0, and the field's TTL is kept.
     @discardableResult
     package mutating func increment(_ field: ByteBuffer, by change: Int64, at now: UInt64) throws(KeyError) -> Int64 {

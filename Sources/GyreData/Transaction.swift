@@ -37,7 +37,7 @@ package struct Transaction: Sendable {
     private static let onlyKey = [0]
 
     /// The cluster time at which the keys were read.
-    package let time: WallTime
+    package private(set) var time: WallTime
     /// The node that runs the transaction.
     package var node = NodeID(rawValue: 0)
     /// The only source of randomness for commands.
@@ -74,12 +74,22 @@ package struct Transaction: Sendable {
     private var bound: [Int] = []
     private var boundAt = 0
     private var accesses = 0
+    private var hasStarted = false
 
     /// Creates a transaction without keys.
     package init(at time: WallTime, seed: UInt64 = 0, wantsEvents: Bool = false) {
         self.time = time
         self.random = SeededRandom(seed: seed)
         self.events = wantsEvents ? [] : nil
+    }
+
+    /// Resets the transaction, as if it had just been created with these arguments.
+    mutating func restart(at time: WallTime, seed: UInt64, wantsEvents: Bool) {
+        if self.hasStarted { self = Transaction(at: time) }
+        self.hasStarted = true
+        self.time = time
+        self.random = SeededRandom(seed: seed)
+        if wantsEvents { self.events = [] }
     }
 
     /// Drops everything that was read, once the transaction has ended.
@@ -154,6 +164,11 @@ package struct Transaction: Sendable {
     package var key: KeyState {
         _read { yield self[0] }
         _modify { yield &self[0] }
+    }
+
+    /// The type of the command's first key, and the number of bytes by which it can grow within its limit.
+    package mutating func measureRoom() -> (kind: Collection.Kind?, bytes: Int) {
+        self.keys[self.bound[0]].measureRoom()
     }
 
     /// Whether the command has changed one of its keys.

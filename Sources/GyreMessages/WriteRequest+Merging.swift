@@ -2,6 +2,23 @@ package import GyreBase
 package import GyreCausality
 package import NIOCore
 
+extension PutRequest {
+    /// Makes the put supersede only the versions in `record`, which was read under the key's lock. A write with a higher
+    /// ballot may later discard this put, so the put must not remove versions that it has not read.
+    package mutating func limit(to record: ByteBuffer) {
+        if case .given(let context) = self.seen, Siblings.context(of: record, descendsFrom: context) { return }
+        // A put that replays another region's journal keeps its full context, which must cover the replayed writes.
+        // This is safe because a higher ballot never discards such a put.
+        if self.metadata.intent?.has(.replays) == true { return }
+        let read = (try? Siblings.context(of: record)) ?? VersionVector()
+        switch self.seen {
+        case .overwrite: self.seen = .given(read)
+        case .given(let context): self.seen = .given(context.intersection(read))
+        case .blind: break
+        }
+    }
+}
+
 extension WriteRequest {
     /// This write as a put, for a bucket that merges concurrent values. A delete becomes a put of an end mark.
     package var asPut: PutRequest {
@@ -12,22 +29,6 @@ extension WriteRequest {
                 id: delete.id, name: delete.name, seen: delete.seen, value: ByteBuffer(), metadata: Counter.ending,
                 writes: delete.writes, primaryWrites: delete.primaryWrites)
         }
-    }
-
-    /// Like `asPut`, but supersedes only the versions in `record`, which was read under the key's lock. A write with a
-    /// higher ballot may later discard this put, so the put must not remove versions that it has not read.
-    package func asPut(limitedTo record: ByteBuffer) -> PutRequest {
-        var put = self.asPut
-        // A put that replays another region's journal keeps its full context, which must cover the replayed writes.
-        // This is safe because a higher ballot never discards such a put.
-        if put.metadata.intent?.has(.replays) == true { return put }
-        let read = (try? Siblings.context(of: record)) ?? VersionVector()
-        switch put.seen {
-        case .overwrite: put.seen = .given(read)
-        case .given(let context): put.seen = .given(context.intersection(read))
-        case .blind: break
-        }
-        return put
     }
 
     /// Like `asPut`, for a writer that has first read the siblings `read`. The put gets a later timestamp than those

@@ -242,7 +242,9 @@ package final class RedisService {
     private func onCommit(_ transaction: borrowing Transaction) {
         for (message, channel) in transaction.messages { self.publish(message, on: channel) }
         let keys = transaction.keys
-        if keys.contains(where: \.isFilled) { self.blocked.onFilled(keys.filter(\.isFilled).map(\.name)) }
+        if keys.indices.contains(where: { keys[$0].isFilled }) {
+            self.blocked.onFilled(keys.filter(\.isFilled).map(\.name))
+        }
         self.tracking.onCommit(transaction)
         for event in transaction.events ?? [] { self.notifications.send(event) }
     }

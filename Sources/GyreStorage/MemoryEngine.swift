@@ -273,7 +273,8 @@ package struct MemoryEngine: Sendable {
             return self.change(RecordPlace(name), &changes) {
                 RecordRules.collect($0, expiredBefore: moment, datedSince: since, retires: retires, name: name)
             }
-        case .transactions(_, let records):
+        case .transactions(_, let batch):
+            let records = batch.records
             changes.transactions += records
             changes.writes += UInt64(records.count)
             return .kept

@@ -38,10 +38,10 @@ package struct ObjectRecord: Sendable {
     }
 
     /// The record whose only version is `version`.
-    init(body: ByteBuffer, digest: RecordDigest, of version: borrowing Version) {
+    init(body: ByteBuffer, digest: RecordDigest, of version: VersionOutline) {
         self.init(
-            body: body, digest: digest, versionCount: 1, hasExpiry: version.expiry != nil,
-            mayHaveFieldsEnd: version.metadata.hasFieldsEnd)
+            body: body, digest: digest, versionCount: 1, hasExpiry: version.hasExpiry,
+            mayHaveFieldsEnd: version.hasFieldsEnd)
     }
 
     /// Whether the record counts as a key rather than as a tombstone.

@@ -45,7 +45,7 @@ package enum RecordRules {
             !(isDated && byRules), case .present(let old) = stored,
             let (body, context) = Siblings.replacing(old.body, by: version, seen: seen, proposal: proposal)
         else { return self.updateDecoded(stored, update, name: name) }
-        let record = ObjectRecord(body: body, digest: RecordDigest(of: body, name: name), of: version)
+        let record = ObjectRecord(body: body, digest: RecordDigest(of: body, name: name), of: version.outline)
         return RecordDecision(
             .updated(body, record.digest, context: context, change: RecordChange(stored, after: record)), write: record)
     }
@@ -265,7 +265,7 @@ package enum RecordRules {
         }
         if case .corrupt = stored, !heals { return RecordDecision(.refused(.corrupt)) }
         // The usual case: the incoming record supersedes the stored one, so neither is decoded.
-        if case .present(let old) = stored, let version = Siblings.version(of: incoming, ifItReplaces: old.body) {
+        if case .present(let old) = stored, let version = Siblings.outline(of: incoming, ifItReplaces: old.body) {
             let record = ObjectRecord(body: incoming, digest: digest, of: version)
             return RecordDecision(
                 .merged(digest, clash: false, change: RecordChange(stored, after: record)), write: record)

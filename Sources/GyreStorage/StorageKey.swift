@@ -108,14 +108,9 @@ package enum StorageKey {
     /// The storage key of a transaction record: table, then the key that the node chose.
     package static func transaction(_ key: ByteBuffer) -> ByteBuffer {
         var writer = ByteWriter()
-        self.writeTransaction(key, into: &writer)
-        return writer.finish()
-    }
-
-    /// Appends the key that `transaction(_:)` returns.
-    package static func writeTransaction(_ key: ByteBuffer, into writer: inout ByteWriter) {
         writer.writeInteger(StorageTable.transactions.rawValue)
         writer.writeImmutableBuffer(key)
+        return writer.finish()
     }
 
     /// The storage key of a Merkle tree checkpoint: table, `number` (4 bytes, big-endian).

@@ -8,6 +8,10 @@ package struct StorageTag: Hashable, Sendable {
     package let rawValue: UInt64
 
     package init(rawValue: UInt64) { self.rawValue = rawValue }
+
+    // swift-format-ignore: NoLeadingUnderscores
+    /// The hash function that `Dictionary` calls.
+    package func _rawHashValue(seed: Int) -> Int { tableHash(self.rawValue, seed: seed) }
 }
 
 /// A 64-bit hash of an object's canonical record. Equal records of one key have equal digests.
@@ -101,8 +105,8 @@ package enum StorageRequest: Sendable {
     case lease(StorageTag, ceiling: UInt64)
     /// Replaces a small document kept beside the objects, such as the membership. Reply: `kept`.
     case keep(StorageTag, document: Document, ByteBuffer)
-    /// Atomically writes transaction records, in order. A nil value removes the record. Reply: `kept`.
-    case transactions(StorageTag, [(key: ByteBuffer, value: ByteBuffer?)])
+    /// Atomically writes and removes transaction records. Reply: `kept`.
+    case transactions(StorageTag, TransactionChanges)
     /// Reads or writes the change log. Reply: `changes`.
     indirect case changes(StorageTag, LogRequest)
     /// Requests the store's statistics. Reply: `figures`.

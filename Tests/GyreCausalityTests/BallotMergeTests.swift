@@ -96,7 +96,7 @@ struct BallotMergeTests {
     func theShortcutOfAMergeEqualsTheGeneralPath(seed: UInt64, isPlain: Bool) throws {
         var taken = 0
         try self.forEachTriple(seed: seed, retires: true, isPlain: isPlain) { held, incoming, _ in
-            guard Siblings.version(of: incoming.encoded, ifItReplaces: held.encoded) != nil else { return }
+            guard Siblings.outline(of: incoming.encoded, ifItReplaces: held.encoded) != nil else { return }
             if !held.ballots.isEmpty { taken += 1 }
             #expect(held.merged(incoming) == incoming)
         }
@@ -111,17 +111,17 @@ struct BallotMergeTests {
         try self.forEachTriple(seed: seed, retires: true, isPlain: true) { held, incoming, _ in
             let stored = held.encoded
             let original = Array(incoming.encoded.readableBytesView)
-            guard Siblings.version(of: incoming.encoded, ifItReplaces: stored) != nil else { return }
-            #expect(Siblings.version(of: ByteBuffer(bytes: original + [0]), ifItReplaces: stored) == nil)
+            guard Siblings.outline(of: incoming.encoded, ifItReplaces: stored) != nil else { return }
+            #expect(Siblings.outline(of: ByteBuffer(bytes: original + [0]), ifItReplaces: stored) == nil)
             for index in original.indices {
-                #expect(Siblings.version(of: ByteBuffer(bytes: original[..<index]), ifItReplaces: stored) == nil)
+                #expect(Siblings.outline(of: ByteBuffer(bytes: original[..<index]), ifItReplaces: stored) == nil)
                 var bytes = original
                 bytes[index] = random.chance(1, in: 4) ? 0 : bytes[index] ^ (1 << UInt8(random.below(8)))
                 let changed = ByteBuffer(bytes: bytes)
-                guard let version = Siblings.version(of: changed, ifItReplaces: stored) else { continue }
+                guard let version = Siblings.outline(of: changed, ifItReplaces: stored) else { continue }
                 let decoded = try Siblings(encoded: changed)
                 #expect(held.merged(decoded) == decoded)
-                #expect([version] == decoded.versions)
+                #expect([version] == decoded.versions.map(\.outline))
                 accepted += 1
             }
         }

@@ -116,7 +116,7 @@ struct CausalEpisode {
         }
         // Engines store what replaces all as it came; every other time it is done here too, for the histories to judge.
         let stored = self.replicas[replica].siblings.encoded
-        if self.steps % 2 == 0, Siblings.version(of: source.siblings.encoded, ifItReplaces: stored) != nil {
+        if self.steps % 2 == 0, Siblings.outline(of: source.siblings.encoded, ifItReplaces: stored) != nil {
             self.replicas[replica].siblings = source.siblings
             self.replacements += 1
         } else {

@@ -27,7 +27,11 @@ private struct Cut {
         for (index, node) in Self.nodes.enumerated() where !absent.contains(index) {
             report.views.append(CutReport.View(node: node, number: 1))
             let stored = (records[index] ?? []).map {
-                StoredTransaction(key: $0.kind.key(of: Self.id), value: $0.value(of: Self.id))
+                var key = ByteWriter()
+                var value = ByteWriter()
+                $0.kind.encodeKey(of: Self.id, into: &key)
+                $0.encodeValue(of: Self.id, into: &value)
+                return StoredTransaction(key: key.finish(), value: value.finish())
             }
             var responses: [CutResponse] = [
                 .transactions(stored, isComplete: true), .partitions(held, target: nil, isDamaged: false),

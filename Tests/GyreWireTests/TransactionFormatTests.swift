@@ -96,7 +96,11 @@ struct TransactionFormatTests {
             ),
         ]
         for (record, golden) in records {
-            let (key, value) = (record.kind.key(of: Self.id), record.value(of: Self.id))
+            var keyWriter = ByteWriter()
+            var valueWriter = ByteWriter()
+            record.kind.encodeKey(of: Self.id, into: &keyWriter)
+            record.encodeValue(of: Self.id, into: &valueWriter)
+            let (key, value) = (keyWriter.finish(), valueWriter.finish())
             #expect(
                 Self.hex(key.readableBytesView) + "|" + Self.hex(value.readableBytesView)
                     == (Self.idBytes + golden).filter { $0 != " " })

@@ -56,7 +56,7 @@ struct PreparedMergeTests {
         let others: [StorageRequest] = [
             try self.merge("0", .foreground),
             try self.merge("1", .background),
-            .transactions(self.tag, []),
+            .transactions(self.tag, TransactionChanges()),
             .lease(self.tag, ceiling: 1),
             .remove(self.tag, []),
         ]
@@ -146,7 +146,7 @@ struct PreparedMergeTests {
         var writer = try CommitWriter(self.open())
         try self.commit(self.merge("a", .prepared), with: &writer)
         let start = try self.logEnd() + LogTail.headBytes + LogTail.writeHeadBytes
-        try self.commit(.transactions(self.tag, []), with: &writer)
+        try self.commit(.transactions(self.tag, TransactionChanges()), with: &writer)
         let marker = try Data(contentsOf: self.logPath(in: "store"))[start..<self.logEnd()]
         // The merge has changed the record and the key counts.
         #expect(marker.map { String(format: "%02x", $0) }.joined() == "010200091101fcc46b65fcd2435a0000000000000002")

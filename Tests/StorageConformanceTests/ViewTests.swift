@@ -183,9 +183,9 @@ struct ViewTests {
     func aViewKeepsTransactionsThatWereForgotten(kind: EngineKind) throws {
         let store = try Store(kind)
         let keys = ["a", "ab", "b"].map { ByteBuffer(string: $0) }
-        _ = try store.commit([.transactions(store.tag(), keys.map { (key: $0, value: $0) })])
+        _ = try store.commit([.transactions(store.tag(), TransactionChanges(keys.map { (key: $0, value: $0) }))])
         _ = try store.ask(.open)
-        _ = try store.commit([.transactions(store.tag(), keys.map { (key: $0, value: nil) })])
+        _ = try store.commit([.transactions(store.tag(), TransactionChanges(keys.map { (key: $0, value: nil) }))])
         try store.reclaim()
         var found: [ByteBuffer] = []
         while case .transactions(let page, let isComplete)? = try store.ask(

@@ -68,8 +68,12 @@ package struct Collection: Equatable, Sendable {
         self.init(kind, tree: RankedTree(members), seen: seen, dots: dots)
     }
 
-    init(_ kind: Kind, tree: RankedTree<Member>, seen: VersionVector, dots: [Dot]) {
+    init(
+        _ kind: Kind, tree: RankedTree<Member>, seen: VersionVector, dots: [Dot],
+        hidden: HiddenNumbers = HiddenNumbers()
+    ) {
         self.kind = kind
+        self.hidden = hidden
         self.seen = seen
         self.dots = dots
         self.replaceTree(with: tree)

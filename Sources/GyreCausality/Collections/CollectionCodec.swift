@@ -81,8 +81,7 @@ extension Collection {
         guard let (tree, seen) = try? Self.members(&reader, versionOrigin), reader.readableBytes == 0 else {
             return nil
         }
-        self.init(kind, tree: tree, seen: seen, dots: versionOrigin.map { [$0.dot] } ?? [])
-        self.hidden = hidden
+        self.init(kind, tree: tree, seen: seen, dots: versionOrigin.map { [$0.dot] } ?? [], hidden: hidden)
     }
 
     /// Applies further journal entries. Returns false if they are malformed.

@@ -54,7 +54,7 @@ struct Controls {
         writer.write(.appends, self.appends)
         writer.write(.trim, self.trim)
         writer.write(.fieldsEnd, self.fieldsEnd)
-        writer.write(.intent, self.intent?.encoded)
+        if let intent = self.intent { writer.write(.intent, by: intent.encode) }
         return writer.finish()
     }
 }

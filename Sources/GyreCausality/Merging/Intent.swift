@@ -56,11 +56,9 @@ package struct Intent: Equatable, Sendable {
         if reader.readableBytes > 0 { self.expiry = try? reader.readFixed() }
     }
 
-    var encoded: ByteBuffer {
-        var writer = ByteWriter(capacity: 10)
+    func encode(into writer: inout ByteWriter) {
         writer.writeInteger(self.flags)
         if let expiry = self.expiry { writer.writeInteger(expiry) }
-        return writer.finish()
     }
 }
 
@@ -74,5 +72,9 @@ extension VersionMetadata {
     package var carriesRead: Bool { self.has(.read) }
 
     /// A copy with `intent` added.
-    package func intending(_ intent: Intent) -> VersionMetadata { self.replacing([], by: [(.intent, intent.encoded)]) }
+    package func intending(_ intent: Intent) -> VersionMetadata {
+        var writer = ControlWriter(copying: self, without: 0, extraBytes: 24)
+        writer.write(.intent, by: intent.encode)
+        return writer.finish()
+    }
 }

@@ -342,19 +342,19 @@ struct WriteBatch: ~Copyable {
 
     /// Adds one write; the bytes are copied.
     mutating func put(_ key: ByteBuffer, _ value: ByteBuffer) {
-        key.withUnsafeReadableBytes { key in
-            value.withUnsafeReadableBytes { value in
-                leveldb_writebatch_put(self.raw, LevelDB.chars(key), key.count, LevelDB.chars(value), value.count)
-            }
-        }
+        key.withUnsafeReadableBytes { key in value.withUnsafeReadableBytes { self.put(raw: key, $0) } }
+    }
+
+    mutating func put(raw key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) {
+        leveldb_writebatch_put(self.raw, LevelDB.chars(key), key.count, LevelDB.chars(value), value.count)
         self.count += 1
     }
 
     /// Adds one removal; the bytes are copied.
-    mutating func delete(_ key: ByteBuffer) {
-        key.withUnsafeReadableBytes { key in
-            leveldb_writebatch_delete(self.raw, LevelDB.chars(key), key.count)
-        }
+    mutating func delete(_ key: ByteBuffer) { key.withUnsafeReadableBytes { self.delete(raw: $0) } }
+
+    mutating func delete(raw key: UnsafeRawBufferPointer) {
+        leveldb_writebatch_delete(self.raw, LevelDB.chars(key), key.count)
         self.count += 1
     }
 
@@ -362,10 +362,8 @@ struct WriteBatch: ~Copyable {
     mutating func put(_ entry: ByteBuffer, keyBytes: Int) {
         entry.withUnsafeReadableBytes { bytes in
             let key = UnsafeRawBufferPointer(rebasing: bytes[..<keyBytes])
-            let value = UnsafeRawBufferPointer(rebasing: bytes[keyBytes...])
-            leveldb_writebatch_put(self.raw, LevelDB.chars(key), key.count, LevelDB.chars(value), value.count)
+            self.put(raw: key, UnsafeRawBufferPointer(rebasing: bytes[keyBytes...]))
         }
-        self.count += 1
         self.recordBytes += entry.readableBytes
     }
 

@@ -85,7 +85,7 @@ package struct CommitWriter: ~Copyable {
         self.changes = ChangeLog(engine.recovered.changes)
         self.treeLog = engine.treeLog
         self.recount = engine.recovered.hasEndings ? nil : Recount()
-        self.transactionKeys = Set(engine.recovered.transactions.map { TransactionKey($0.key) })
+        self.transactionKeys = Set(engine.recovered.transactions.map { TransactionKey(inTable: $0.key) })
     }
 
     /// True when something was written and not yet synced.

@@ -3,27 +3,17 @@ import GyreStorage
 import NIOCore
 
 extension CommitWriter {
-    /// Adds transaction records to the batch. A nil value removes the record.
-    mutating func keep(transactions records: [(key: ByteBuffer, value: ByteBuffer?)]) {
-        for (key, value) in records {
-            if value == nil {
-                self.transactionKeys.remove(TransactionKey(key))
-            } else {
+    /// Adds writes and removals of transaction records to the batch.
+    mutating func keep(transactions changes: TransactionChanges) {
+        changes.visit { key, value in
+            if let value {
                 self.transactionKeys.insert(TransactionKey(key))
+                self.batch.put(raw: key, value)
+                self.batchBytes += value.count
+            } else {
+                self.transactionKeys.remove(TransactionKey(key))
+                self.batch.delete(raw: key)
             }
-            self.keyScratch.clear()
-            var writer = ByteWriter(taking: &self.keyScratch)
-            StorageKey.writeTransaction(key, into: &writer)
-            self.keyScratch = writer.finish()
-            guard let value else {
-                self.batch.delete(self.keyScratch)
-                continue
-            }
-            let before = self.batch.recordBytes
-            self.batch.put(self.keyScratch, value)
-            // Count the record as garbage now, because it will soon be removed and its length is unknown then.
-            self.batch.garbageBytes += self.batch.recordBytes - before
-            self.batchBytes += value.readableBytes
         }
     }
 }
@@ -44,13 +34,17 @@ extension LevelDB {
     }
 }
 
-/// The key of a transaction record, as an element of a set.
+/// The hash of a transaction record's storage key, by which the records are counted. A collision could only make a
+/// salvage refuse the store.
 struct TransactionKey: Hashable {
-    let bytes: ByteBuffer
+    private let hash: UInt64
 
-    init(_ bytes: ByteBuffer) { self.bytes = bytes }
+    init(_ storageKey: UnsafeRawBufferPointer) { self.hash = StableHash.xxh3(storageKey, seed: 0) }
+
+    /// `key` is the key within the table of transactions.
+    init(inTable key: ByteBuffer) { self = StorageKey.transaction(key).withUnsafeReadableBytes(Self.init) }
 
     // swift-format-ignore: NoLeadingUnderscores
     /// The hash function that `Set` calls.
-    func _rawHashValue(seed: Int) -> Int { tableHash(StableHash.xxh3(self.bytes), seed: seed) }
+    func _rawHashValue(seed: Int) -> Int { tableHash(self.hash, seed: seed) }
 }

@@ -186,12 +186,10 @@ extension TransactionRecord {
         case entry = 1
         case decision = 2
 
-        /// The key of the record in its table: the transaction ID, then the kind.
-        package func key(of id: TransactionID) -> ByteBuffer {
-            var writer = ByteWriter(capacity: 17)
+        /// Appends the key of the record in its table: the transaction ID, then the kind.
+        package func encodeKey(of id: TransactionID, into writer: inout ByteWriter) {
             id.encode(into: &writer)
             writer.writeInteger(self.rawValue)
-            return writer.finish()
         }
     }
 
@@ -199,10 +197,10 @@ extension TransactionRecord {
 
     package var kind: Kind { if case .entry = self { .entry } else { .decision } }
 
-    /// Encodes the version, the fields in declaration order, and a hash of those bytes seeded with the transaction's
+    /// Appends the version, the fields in declaration order, and a hash of those bytes seeded with the transaction's
     /// number.
-    package func value(of id: TransactionID) -> ByteBuffer {
-        var writer = ByteWriter(capacity: self.kind == .entry ? 1_024 : 128)
+    package func encodeValue(of id: TransactionID, into writer: inout ByteWriter) {
+        let start = writer.writerIndex
         writer.writeInteger(Self.version)
         switch self {
         case .entry(let parties, let names, let records):
@@ -215,12 +213,11 @@ extension TransactionRecord {
             writer.put(accepted)
             writer.writeInteger(outcome?.rawValue ?? 0)
         }
-        let checksum = writer.xxh3(from: 0, seed: id.number)
+        let checksum = writer.xxh3(from: start, seed: id.number)
         writer.writeInteger(checksum)
-        return writer.finish()
     }
 
-    /// Reads what `Kind.key` and `value` wrote.
+    /// Reads what `Kind.encodeKey` and `encodeValue` wrote.
     package static func read(key: ByteBuffer, value: ByteBuffer) throws(DecodeError) -> (
         id: TransactionID, record: TransactionRecord
     ) {

@@ -122,8 +122,6 @@ struct LockOperation {
     var replicas = LockedRead()
     /// The number of `owners` that have granted the lock so far.
     var granted = 0
-    /// The timestamp of the value that was read; nil if there was none.
-    var latest: HybridTime?
     /// The record that was read, and the time of the read.
     var read = (record: ByteBuffer(), at: WallTime(milliseconds: 0))
     /// The latest request to renew the lease.

@@ -134,7 +134,7 @@ extension Node {
         }
         self.locks[index].isLockedByFew = !suffices
         if self.locks[index].isLockedByFew { self.counters.lockedByFew += 1 }
-        self.locks[index].owners = owners
+        self.locks[index].owners = consume owners
         self.locks[index].generation = self.ringChange.generation
         let isQuick = self.locks[index].path == .undecided && self.lockQuickly(index)
         self.locks[index].path = isQuick ? .quick : .ordered
@@ -252,14 +252,14 @@ extension Node {
         _ index: Int, _ request: WriteRequest, sizes: (all: QuorumSize, primaries: QuorumSize)
     ) -> WriteRequest {
         let read = self.locks[index].read
-        let latest = self.locks[index].latest
         guard let strict = self.locks[index].strict, let ballot = strict.ballot else {
             let request = request.with(sizes: sizes)
             if case .write(let put) = self.locks[index].purpose, !put.ifAbsent { return request }
-            return self.prepared(request, after: read.record, at: read.at, latest: latest)
+            return self.prepared(request, after: read.record, at: read.at)
         }
         self.locks[index].strict?.hasProposed = true
-        var put = request.asPut(limitedTo: read.record)
+        var put = request.asPut
+        put.limit(to: read.record)
         (put.writes, put.primaryWrites) = sizes
         put.proposal = WriteProposal(cluster: strict.cluster, ballot: ballot.second, isPlainSet: false)
         // A put that the client sent without a lock is not rebased on the read, because its coordinator has the
@@ -272,7 +272,7 @@ extension Node {
         if self.locks[index].isUnanimous, self.isPreparedByStore(put, after: read.record) {
             return .put(put)
         }
-        return self.prepared(.put(put), after: read.record, at: read.at, latest: latest)
+        return self.prepared(.put(put), after: read.record, at: read.at)
     }
 
     /// Processes the responses to locked writes, and ends their locks.

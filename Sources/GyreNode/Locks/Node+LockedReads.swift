@@ -206,7 +206,6 @@ extension Node {
         self.locks[index].phase = .locked
         self.locks[index].replicas.discardAnswers()
         self.locks[index].read = (record, self.now.wall)
-        if case .found(let shown) = response { self.locks[index].latest = Siblings.latestTime(of: shown) }
         self.locks[index].stale = stale.map(\.node)
         self.locks[index].isUnanimous = stale.isEmpty
         // Repair now, or a journal's next entry could overtake the previous one, which another node may still be

@@ -193,11 +193,13 @@ extension Node {
             guard case .delete = write, write.seen == .blind else { return failure }
         }
         if self.isTimeDisputed, self.setsExpiry(write) { return .clocksDisagree }
-        if case .put(let put) = write, let failure = self.refusal(ofContents: put) { return failure }
+        if let failure = self.refusal(ofContents: write) { return failure }
         return self.refusal(of: write.seen)
     }
 
-    private mutating func refusal(ofContents put: PutRequest) -> Failure? {
+    @inline(never)
+    private mutating func refusal(ofContents write: WriteRequest) -> Failure? {
+        guard case .put(let put) = write else { return nil }
         let valueBytes = put.value.readableBytes
         if valueBytes > self.options.valueBytesMax {
             guard Collection.Kind(put.metadata) != nil else {

@@ -54,9 +54,9 @@ extension Node {
             && put.value.readableBytes <= self.options.wholeBytesMax && put.metadata.isWholeValue
     }
 
-    /// Prepares a write that is based on `record`, which was read at `time` and showed a value with the timestamp
-    /// `latest`. The write supersedes everything that was read, even if its coordinator stores only part of that.
-    mutating func prepared(_ write: WriteRequest, after record: ByteBuffer, at time: WallTime, latest: HybridTime?)
+    /// Prepares a write that is based on `record`, which was read at `time`. The write supersedes everything that was
+    /// read, even if its coordinator stores only part of that.
+    mutating func prepared(_ write: WriteRequest, after record: ByteBuffer, at time: WallTime)
         -> WriteRequest
     {
         var siblings = (record.readableBytes == 0 ? nil : try? Siblings(encoded: record)) ?? Siblings()
@@ -68,6 +68,7 @@ extension Node {
                 guard self.hasAdoptedCurrent, siblings.needsDeleteMarker(seen: delete.seen) else { return write }
             case .put(var put):
                 if self.followsRules(put) || self.hasAdoptedCurrent && siblings.followsRules { break }
+                let latest = siblings.versions.lazy.map(\.time).max()
                 put.time = put.time ?? HybridTime(afterReading: latest, at: self.now.wall)
                 put.metadata = Counter.carrying(record, in: put.metadata, seen: put.seen, at: time)
                 return .put(put)

@@ -65,7 +65,7 @@ extension Node {
         entry.request = request
         entry.deadline = route.deadline
         self.openRounds[index].keyBytes += entry.name.key.readableBytes
-        self.openRounds[index].entries.append(consume entry)
+        self.openRounds[index].entries.append(entry)
         if self.openRounds[index].isFull { self.send(self.openRounds.remove(at: index)) }
         return true
     }

@@ -23,11 +23,12 @@ extension Node {
             return false
         }
         // All records must use this node's dots, so that no other holder is indispensable for the commit.
-        guard coordination.authors == [self.me] else { return false }
+        guard coordination.authors.count == 1, coordination.authors[0] == self.me else { return false }
         // Exclude large transactions. A recovery could begin, and abort them, before their records have arrived.
         guard coordination.bytes <= Self.timedBytesMax else { return false }
-        guard coordination.keys.allSatisfy({ $0.replicas.owners.count == 3 && $0.replicas.lists == nil }) else {
-            return false
+        for place in coordination.keys.indices {
+            let replicas = coordination.keys[place].replicas
+            guard replicas.owners.count == 3, replicas.lists == nil else { return false }
         }
         return coordination.holders.allSatisfy { other in
             other.node == self.me
@@ -41,7 +42,9 @@ extension Node {
     mutating func proposeCombinedCommit(_ coordination: Coordination, _ parties: Parties) {
         coordination.phase = .deciding
         coordination.deadline = self.now.instant.advanced(by: Self.waitMost)
-        coordination.combined?.candidates = coordination.holders.map(\.node).filter { $0 != self.me }
+        coordination.combined?.candidates = coordination.holders.compactMap { [me = self.me] in
+            $0.node == me ? nil : $0.node
+        }
         self.proposeCommit(of: coordination.id, parties, to: [])
         for holder in coordination.holders where holder.node != self.me {
             self.askToPrepare(holder, coordination, parties)

@@ -32,7 +32,8 @@ extension Node {
             let failure: Failure = self.includeSlowOwners(after: coordination) ? .conflict : .diskFull
             return self.abort(coordination, failure)
         }
-        if let first = coordination.keys.first(where: { $0.record != nil })?.replicas {
+        if let place = coordination.keys.indices.first(where: { coordination.keys[$0].record != nil }) {
+            let first = coordination.keys[place].replicas
             coordination.parties = Parties(
                 holders: coordination.holders.map(\.node), deciders: first.readPlaces.map(first.node))
         }
@@ -79,22 +80,23 @@ extension Node {
 
     /// The put that carries out `write` on `record`, or nil for a delete that leaves no marker.
     private mutating func put(
-        for write: WriteRequest, after record: ByteBuffer, at time: WallTime, latest: HybridTime?, isStrict: Bool
+        for write: WriteRequest, after record: ByteBuffer, at time: WallTime, isStrict: Bool
     ) -> PutRequest? {
         var write = write
         if isStrict {
-            let put = write.asPut(limitedTo: record)
+            var put = write.asPut
+            put.limit(to: record)
             if self.isPreparedByStore(put, after: record) { return put }
             write = .put(put)
         }
-        guard case .put(let put) = self.prepared(write, after: record, at: time, latest: latest) else { return nil }
+        guard case .put(let put) = self.prepared(write, after: record, at: time) else { return nil }
         return put
     }
 
     /// Builds the new record by applying a write to the record that was read. The write uses the dot of one holder, the
     /// author, which has issued no other dot for the key since the read.
     private mutating func makeRecord(of write: WriteRequest, in coordination: Coordination) throws(Failure) {
-        guard let place = coordination.places[write.name], let read = coordination.keys[place].read else {
+        guard let place = coordination.place(of: write.name), let read = coordination.keys[place].read else {
             throw .badRequest("a transaction cannot write a key that it has not read")
         }
         if let failure = self.refusal(of: write) { throw failure }
@@ -106,7 +108,7 @@ extension Node {
         var update = Update.delete(seen: write.seen)
         let proposal = coordination.keys[place].proposal
         if let put = self.put(
-            for: write, after: read.record, at: read.at, latest: read.latest, isStrict: proposal != nil)
+            for: write, after: read.record, at: read.at, isStrict: proposal != nil)
         {
             let isEnding = put.metadata.isEnding
             if !isEnding { coordination.diskNeed = min(coordination.diskNeed, put.diskNeed) }

@@ -11,7 +11,7 @@ extension Node {
     ) {
         let id = TransactionID(coordinator: self.me, number: self.transactions.nextTag())
         let coordination = Coordination(id, generation: self.ringChange.generation, at: self.now.instant)
-        (self.transactions.coordinated[id.number], self.transactions.requests[request]) = (coordination, coordination)
+        (self.transactions.coordinated[id], self.transactions.requests[request]) = (coordination, coordination)
         self.transactions.underWay.insert(id.number)
         coordination.target = target
         coordination.defersValidation = defersValidation
@@ -34,7 +34,6 @@ extension Node {
         (coordination.phase, coordination.waits) = (.locking, waits)
         if first == 0 {
             coordination.keys.reserveCapacity(names.count)
-            coordination.places.reserveCapacity(names.count)
             coordination.holders.reserveCapacity(self.quorum.replicas)
         }
         for name in names {
@@ -42,7 +41,7 @@ extension Node {
             for node in replicas.owners where !coordination.passed.contains(node) {
                 if coordination.holder(node) == nil {
                     if self.answers(node) {
-                        coordination.holders.append(Coordination.Holder(node))
+                        coordination.holders.append(Coordination.Holder(node, keyCount: names.count))
                     } else {
                         coordination.passed.append(node)
                     }
@@ -58,9 +57,7 @@ extension Node {
                     self.counters.lockedByFew += 1
                 }
             }
-            coordination.places[name] = coordination.keys.count
-            coordination.keys.append(
-                Coordination.Key(name: name, replicas: replicas, quorums: self.quorums, least: least))
+            coordination.add(Coordination.Key(name: name, replicas: replicas, quorums: self.quorums, least: least))
         }
         guard coordination.lacking(from: first, { coordination.holder($0) != nil }) == nil else {
             return self.failForOwners(coordination)
@@ -75,7 +72,7 @@ extension Node {
     /// one. It thus only waits for a lock that is ordered after all locks that it has, which prevents deadlocks.
     private mutating func continueLocking(_ coordination: Coordination) {
         guard coordination.holders.allSatisfy({ $0.question == nil }) else { return }
-        let missing = coordination.holders.filter { $0.count < $0.places.count }
+        let missing = coordination.holders.lazy.filter { $0.count < $0.places.count }
         guard
             let first = missing.min(by: { coordination.order(of: $0, $0.count) < coordination.order(of: $1, $1.count) })
         else {
@@ -242,7 +239,7 @@ extension Node {
 
     mutating func end(_ coordination: Coordination, _ response: ClientResponse) {
         (coordination.phase, coordination.holders) = (.over, [])
-        self.transactions.coordinated[coordination.id.number] = nil
+        self.transactions.coordinated[coordination.id] = nil
         self.transactions.underWay.remove(coordination.id.number)
         self.reply(coordination, response)
     }

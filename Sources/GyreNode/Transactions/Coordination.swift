@@ -26,9 +26,8 @@ final class Coordination {
         let quorums: Quorums
         /// The minimum number of owners that must lock the key. A majority is required in any case.
         var least: Needed
-        /// The record that was read, the time of the read, and the timestamp of the returned value. Long values are
-        /// omitted.
-        var read: (record: ByteBuffer, at: WallTime, latest: HybridTime?)?
+        /// The record that was read, without long values, and the time of the read.
+        var read: (record: ByteBuffer, at: WallTime)?
         /// Nil unless the key was read from only one holder.
         var deferredRead: DeferredRead?
         /// The ballot of the write, if the key is strict.
@@ -62,8 +61,14 @@ final class Coordination {
         /// In a read-only transaction, whether the holder is known to have the records that were read.
         var isValidated = false
 
-        init(_ node: NodeID) { self.node = node }
+        init(_ node: NodeID, keyCount: Int) {
+            self.node = node
+            self.places.reserveCapacity(min(keyCount, Coordination.fewKeys))
+        }
     }
+
+    /// Up to this many keys are searched linearly instead of through `places`.
+    private static let fewKeys = 8
 
     let id: TransactionID
     /// The ring generation when the attempt began.
@@ -77,7 +82,7 @@ final class Coordination {
     var lookAt: Instant
     /// The keys, in locking order.
     var keys: [Key] = []
-    var places: [ObjectName: Int] = [:]
+    private var places: [ObjectName: Int] = [:]
     /// Whether the transaction queues for a locked key, instead of failing with `lockBusy`.
     var waits = true
     var holders: [Holder] = []
@@ -101,6 +106,17 @@ final class Coordination {
 
     init(_ id: TransactionID, generation: UInt64, at now: Instant) {
         (self.id, self.generation, self.lookAt) = (id, generation, now.advanced(by: TransactionState.repeatInterval))
+    }
+
+    func add(_ key: consuming Key) {
+        self.keys.append(key)
+        guard self.keys.count > Self.fewKeys else { return }
+        for place in self.places.count..<self.keys.count { self.places[self.keys[place].name] = place }
+    }
+
+    /// The index of a key in `keys`.
+    func place(of name: ObjectName) -> Int? {
+        self.places.isEmpty ? self.keys.indices.last { self.keys[$0].name == name } : self.places[name]
     }
 
     func holder(_ node: NodeID) -> Holder? { self.holders.first { $0.node == node } }

@@ -65,7 +65,7 @@ extension Node {
             self.announce(outcome, of: part)
             return self.forgetIfDone(part)
         }
-        if part.id.coordinator == self.me, let coordination = self.transactions.coordinated[part.id.number] {
+        if let coordination = self.transactions.coordinated[part.id] {
             if coordination.phase == .voting || self.awaitsQueuedAnswers(coordination, from: parties.deciders) {
                 return
             }
@@ -185,6 +185,7 @@ extension Node {
     }
 
     mutating func onDone(_ part: Participation, from node: NodeID) {
+        part.done.reserveCapacity(self.quorum.replicas)
         if !part.done.contains(node) { part.done.append(node) }
         self.forgetIfDone(part)
     }

@@ -99,12 +99,12 @@ extension Node {
     /// Makes a transaction wait for a request to the disk.
     mutating func wait(for tag: UInt64, _ part: Participation) {
         part.pending += 1
-        self.transactions.awaited[tag, default: SmallArray()].append(part)
+        self.transactions.awaited[StorageTag(rawValue: tag), default: SmallArray()].append(part)
     }
 
     /// The disk has answered a request, for which transactions may wait.
     mutating func noteStored(_ tag: UInt64) {
-        guard let parts = self.transactions.awaited.removeValue(forKey: tag) else { return }
+        guard let parts = self.transactions.awaited.removeValue(forKey: StorageTag(rawValue: tag)) else { return }
         for part in parts {
             part.pending -= 1
             self.proceed(part)
@@ -263,21 +263,21 @@ extension Node {
         part.wanted = []
         part.voteRequest = nil
         part.uncompared = []
-        part.earlierPromises = [:]
+        if !part.earlierPromises.isEmpty { part.earlierPromises = [:] }
         part.isInLine = false
         self.resumeDiskRequests(of: part)
         self.releaseLocks(of: part, from: 0)
         for node in part.askers { self.tellWhenDurable(node, part.id, .done) }
-        part.askers = []
+        part.askers = SmallArray()
         if part.parties == nil { self.transactions.parts[part.id] = nil }
         self.transactions.hasWork = true
     }
 
     private mutating func releaseLocks(of part: Participation, from place: Int) {
         guard place < part.names.count else { return }
-        let names = Array(part.names[place...])
-        part.names.removeSubrange(place...)
-        for name in names { self.endGrant(part.id.number, of: part.id.coordinator, for: name) }
+        let names = part.names
+        part.names = place == 0 ? [] : Array(names[..<place])
+        for index in place..<names.count { self.endGrant(part.id.number, of: part.id.coordinator, for: names[index]) }
         self.resumeWrites(of: part)
     }
 }

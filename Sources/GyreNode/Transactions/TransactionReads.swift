@@ -10,7 +10,7 @@ extension Node {
     private static let keptBytesMax = 1_024
 
     mutating func read(_ get: GetRequest, in coordination: Coordination, _ target: ReplyTarget) {
-        guard coordination.phase == .locked, let place = coordination.places[get.name] else {
+        guard coordination.phase == .locked, let place = coordination.place(of: get.name) else {
             return self.answer(target, .failed(.conflict))
         }
         let id = RequestID(client: coordination.id.number, sequence: self.transactions.nextTag())
@@ -77,7 +77,7 @@ extension Node {
     /// key can no longer be validated.
     mutating func noteRead(_ index: Int, in coordination: Coordination) -> Bool {
         let name = self.locks[index].name
-        guard let place = coordination.places[name] else { return true }
+        guard let place = coordination.place(of: name) else { return true }
         var record = self.locks[index].read.record
         if let earlier = coordination.keys[place].deferredRead,
             earlier.digest != DeferredRead.digest(of: record, name: name)
@@ -106,7 +106,7 @@ extension Node {
             }
             record = siblings.with(versions: versions).encoded
         }
-        coordination.keys[place].read = (record, self.locks[index].read.at, self.locks[index].latest)
+        coordination.keys[place].read = (record, self.locks[index].read.at)
         coordination.keys[place].hasOpenPromise = self.locks[index].strict?.leavesPromiseOpen ?? false
         coordination.keys[place].proposal = self.locks[index].strict.flatMap { strict in
             strict.ballot.map { WriteProposal(cluster: strict.cluster, ballot: $0.second, isPlainSet: false) }

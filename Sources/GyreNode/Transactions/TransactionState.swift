@@ -37,9 +37,9 @@ struct TransactionState {
     var includesSlowOwnersUntil = Instant.start
     /// Keys for which a holder's record differed from the one that was read.
     var differingKeys: Set<ObjectName> = []
-    /// The transactions that this node coordinates, by number. `requests` indexes them by request ID until the executor
-    /// releases them.
-    var coordinated: [UInt64: Coordination] = [:]
+    /// The transactions that this node coordinates. `requests` indexes them by request ID until the executor releases
+    /// them.
+    var coordinated: [TransactionID: Coordination] = [:]
     var requests: [RequestID: Coordination] = [:]
     /// Requests that wait until the cluster has formed.
     var early: [(request: TransactionRequest, target: ReplyTarget, deadline: Instant)] = []
@@ -57,7 +57,7 @@ struct TransactionState {
     var writesWaiting = 0
     var isResuming = false
     /// For the tag of each disk request, the transactions that wait for it.
-    var awaited: [UInt64: SmallArray<Participation>] = [:]
+    var awaited: [StorageTag: SmallArray<Participation>] = [:]
     /// The tags of the transactions that may still store or send a record.
     var underWay: Set<UInt64> = []
 
@@ -93,10 +93,10 @@ struct TransactionLog {
     /// The delay of a write for which no client waits. It is well below `Attempt.delay`, so that no recovery begins.
     static let cleanupDelay = TimeSpan.milliseconds(200)
 
-    var changes: [(key: ByteBuffer, value: ByteBuffer?)] = []
+    var changes = TransactionChanges()
     var letters: [TransactionState.Letter] = []
     /// The tags to remove from `underWay` once the batch is durable.
-    var ended: [UInt64] = []
+    var ended = SmallArray<UInt64>()
     /// Whether a client waits for the batch. Otherwise it is combined with the next write, or is written at `dueAt`.
     var isUrgent = false
     var dueAt: Instant?
@@ -179,7 +179,7 @@ final class Participation {
     /// The holders that have the outcome on disk.
     var done: [NodeID] = []
     /// The nodes that have sent the outcome and wait for this node's `done`.
-    var askers: [NodeID] = []
+    var askers = SmallArray<NodeID>()
 
     init(_ id: TransactionID, grant: UInt64, _ phase: Phase, at now: Instant) {
         (self.id, self.grant, self.phase, self.since, self.heardAt) = (id, grant, phase, now, now)

@@ -89,7 +89,7 @@ extension Node {
 
     /// Handles a transaction message from another node or from this one.
     mutating func onTransaction(from node: NodeID, _ id: TransactionID, _ message: TransactionMessage) {
-        let coordination = id.coordinator == self.me ? self.transactions.coordinated[id.number] : nil
+        let coordination = id.coordinator == self.me ? self.transactions.coordinated[id] : nil
         let part = self.transactions.parts[id]
         switch message {
         case .lock(let round, let keep, let names, let waits):
@@ -209,11 +209,12 @@ extension Node {
     }
 
     mutating func log(_ record: TransactionRecord, of id: TransactionID) {
-        self.transactions.log.changes.append((record.kind.key(of: id), record.value(of: id)))
+        self.transactions.log.changes.put(
+            key: { record.kind.encodeKey(of: id, into: &$0) }, value: { record.encodeValue(of: id, into: &$0) })
     }
 
     mutating func logRemoval(_ kind: TransactionRecord.Kind, of id: TransactionID) {
-        self.transactions.log.changes.append((kind.key(of: id), nil))
+        self.transactions.log.changes.remove { kind.encodeKey(of: id, into: &$0) }
     }
 
     /// Writes the log if its delay has passed. Cleanup is delayed so that it can share the next transaction's sync.
@@ -237,7 +238,7 @@ extension Node {
     mutating func onTransactionWork(_ work: TransactionWork, _ outcome: StorageOutcome) {
         switch work {
         case .log(let log):
-            self.transactions.underWay.subtract(log.ended)
+            for tag in log.ended { self.transactions.underWay.remove(tag) }
             for (node, id, message) in log.letters { self.tell(node, id, message) }
         case .check(let part, let tail):
             guard part.phase == .checking else { return }

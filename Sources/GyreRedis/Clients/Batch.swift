@@ -77,18 +77,20 @@ final class Batch: Work {
         _ parts: [Part], _ calls: [Call], of user: User, watch: Watch? = nil, isReadOnly: Bool = false,
         _ service: RedisService
     ) {
-        var names = watch?.names ?? []
+        var names: [ObjectName] = []
+        names.reserveCapacity(parts.count)
+        if let watch { names += watch.names }
         var scripts: [Script] = []
         for part in parts {
             switch part {
-            case .command(_, _, let commandNames): names.formUnion(commandNames)
+            case .command(_, _, let commandNames): names += commandNames
             case .script(let script):
-                names.formUnion(script.names)
+                names += script.names
                 scripts.append(script)
             case .listing, .publish, .later, .refused: break
             }
         }
-        (self.parts, self.names, self.scripts) = (parts, names.sorted(), scripts)
+        (self.parts, self.names, self.scripts) = (parts, names.sortedDistinct, scripts)
         (self.calls, self.user) = (calls, user)
         (self.watch, self.isReadOnly, self.service) = (watch, isReadOnly, service)
         self.reservation = Reservation(in: service.memory)

@@ -224,9 +224,7 @@ package final class Command: Sendable {
         }
         // Keep a copy for undoing a command that makes the key too large. Only that command then fails, and others that
         // share the write can still remove data.
-        let before =
-            !names.isEmpty && self.mayPassLimit(of: transaction.key, arguments, maySeal: transaction.maySeal)
-            ? transaction : nil
+        let before = !names.isEmpty && self.mayPassLimit(in: &transaction, arguments) ? transaction : nil
         do {
             let reply = try run(arguments, &transaction)
             guard let before, transaction.key.isTooLarge(after: before.key.bytes),
@@ -237,13 +235,13 @@ package final class Command: Sendable {
         } catch { return Reply(thrown: error) }
     }
 
-    /// Whether the command could make `key` too large.
-    private func mayPassLimit(of key: KeyState, _ arguments: Arguments, maySeal: Bool) -> Bool {
-        let kind = key.kind
-        guard self.flags.contains(kind == .stream ? .write : .denyOOM), !(maySeal && kind == .list) else {
+    /// Whether the command could make its first key too large.
+    private func mayPassLimit(in transaction: inout Transaction, _ arguments: Arguments) -> Bool {
+        let (kind, room) = transaction.measureRoom()
+        guard self.flags.contains(kind == .stream ? .write : .denyOOM), !(transaction.maySeal && kind == .list) else {
             return false
         }
-        return key.bytes + arguments.keptBytes > (key.exists ? key.collectionBytesMax : Collection.bytesMax)
+        return arguments.keptBytes > room
     }
 }
 

@@ -19,7 +19,7 @@ extension TraceHash {
         case .lease(_, let ceiling): self.record(64, ceiling)
         case .keep(_, let document, let bytes): self.record(65, UInt64(document.rawValue), StableHash.xxh3(bytes))
         case .transactions(_, let changes):
-            for (key, value) in changes {
+            for (key, value) in changes.records {
                 self.record(66, StableHash.xxh3(key), value.map { StableHash.xxh3($0) } ?? 0)
             }
         case .changes(_, let request): self.record(request)

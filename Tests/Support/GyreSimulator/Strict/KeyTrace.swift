@@ -113,7 +113,9 @@ final class KeyTrace {
             return "\(self.text(of: version.dot))=\(version.isEnded ? "ended" : self.text(ofBytes: version.value))"
         case let bytes as ByteBuffer:
             guard let record = try? Siblings(encoded: bytes) else { return self.text(ofBytes: bytes) }
-            let ballots = record.ballots.entries.map { "\(self.text(of: $0.ballot)) pins \(self.text(of: $0.pinned)) " }
+            let ballots = record.ballots.entries.map {
+                "\(self.text(of: $0.ballot)) pins \(self.text(of: Array($0.pinned))) "
+            }
             return "{\(ballots.joined())\(self.text(of: record.versions)) context \(self.text(of: record.context))}"
         case is RecordChange:
             return "changed"
