@@ -1,17 +1,16 @@
-package import NIOCore
+public import NIOCore
 
 /// Appends fields to a buffer, which grows as needed. `finish` returns the result.
 ///
 /// Encoders use this type because `ByteBuffer` checks uniqueness, capacity and overlapping access on every integer
 /// write.
-@usableFromInline
-package struct ByteWriter: ~Copyable {
+public struct ByteWriter: ~Copyable {
     /// The writer has exclusive access to this buffer's storage for its whole lifetime.
     private var buffer: ByteBuffer
     /// The entire storage of `buffer`, addressed by the same indices.
     @usableFromInline var memory: UnsafeMutableRawBufferPointer
     /// Where the next byte goes, as an index of the buffer.
-    @usableFromInline package var writerIndex: Int
+    public var writerIndex: Int
     /// The buffers that precede `buffer` in the output. Nil unless the writer was created by `inParts`.
     private var parts: [ByteBuffer]?
 
@@ -19,14 +18,14 @@ package struct ByteWriter: ~Copyable {
     private static var partBytesMin: Int { 256 << 10 }
 
     /// Creates an empty writer with room for `capacity` bytes.
-    package init(capacity: Int = 64) {
+    public init(capacity: Int = 64) {
         self.buffer = ByteBufferAllocator().buffer(capacity: capacity)
         self.writerIndex = 0
         self.memory = self.buffer.withVeryUnsafeMutableBytes { $0 }
     }
 
     /// Takes over the contents of `buffer`, leaving it empty, and appends to them.
-    package init(taking buffer: inout ByteBuffer) {
+    public init(taking buffer: inout ByteBuffer) {
         self.buffer = ByteBuffer()
         swap(&self.buffer, &buffer)
         self.writerIndex = self.buffer.writerIndex
@@ -34,21 +33,21 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Returns the buffer with everything that was written.
-    package consuming func finish() -> ByteBuffer {
+    public consuming func finish() -> ByteBuffer {
         self.buffer.moveWriterIndex(to: self.writerIndex)
         return self.buffer
     }
 
     /// Creates a writer that refers to long buffers instead of copying them. Its indices restart after each such buffer,
     /// so it supports only appending, and must be ended with `finishParts`.
-    package static func inParts() -> ByteWriter {
+    public static func inParts() -> ByteWriter {
         var writer = ByteWriter()
         writer.parts = []
         return writer
     }
 
     /// All that was written, as buffers to be read in order.
-    package consuming func finishParts() -> [ByteBuffer] {
+    public consuming func finishParts() -> [ByteBuffer] {
         let earlier = self.parts ?? []
         return earlier + [self.finish()]
     }
@@ -71,7 +70,7 @@ package struct ByteWriter: ~Copyable {
     /// Makes room for `count` more bytes, so that writing them does not reallocate the buffer.
     @inline(__always)
     @inlinable
-    package mutating func reserveCapacity(minimumWritableBytes count: Int) {
+    public mutating func reserveCapacity(minimumWritableBytes count: Int) {
         if self.memory.count &- self.writerIndex < count { self.grow(by: count) }
     }
 
@@ -83,7 +82,7 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Discards the bytes written at and after `index`.
-    package mutating func moveWriterIndex(to index: Int) {
+    public mutating func moveWriterIndex(to index: Int) {
         precondition(
             index >= self.buffer.readerIndex && index <= self.writerIndex, "back, and not before the beginning")
         self.writerIndex = index
@@ -92,7 +91,7 @@ package struct ByteWriter: ~Copyable {
     /// Appends 8 bits.
     @inline(__always)
     @inlinable
-    package mutating func writeInteger(_ value: UInt8) {
+    public mutating func writeInteger(_ value: UInt8) {
         self.reserveCapacity(minimumWritableBytes: 1)
         self.memory[self.writerIndex] = value
         self.writerIndex &+= 1
@@ -101,7 +100,7 @@ package struct ByteWriter: ~Copyable {
     /// Appends 16 bits, big-endian.
     @inline(__always)
     @inlinable
-    package mutating func writeInteger(_ value: UInt16) {
+    public mutating func writeInteger(_ value: UInt16) {
         self.reserveCapacity(minimumWritableBytes: 2)
         self.memory.storeBytes(of: value.bigEndian, toByteOffset: self.writerIndex, as: UInt16.self)
         self.writerIndex &+= 2
@@ -110,7 +109,7 @@ package struct ByteWriter: ~Copyable {
     /// Appends 32 bits, big-endian.
     @inline(__always)
     @inlinable
-    package mutating func writeInteger(_ value: UInt32) {
+    public mutating func writeInteger(_ value: UInt32) {
         self.reserveCapacity(minimumWritableBytes: 4)
         self.memory.storeBytes(of: value.bigEndian, toByteOffset: self.writerIndex, as: UInt32.self)
         self.writerIndex &+= 4
@@ -119,33 +118,33 @@ package struct ByteWriter: ~Copyable {
     /// Appends 64 bits, big-endian.
     @inline(__always)
     @inlinable
-    package mutating func writeInteger(_ value: UInt64) {
+    public mutating func writeInteger(_ value: UInt64) {
         self.reserveCapacity(minimumWritableBytes: 8)
         self.memory.storeBytes(of: value.bigEndian, toByteOffset: self.writerIndex, as: UInt64.self)
         self.writerIndex &+= 8
     }
 
     /// Overwrites the byte at `index`, which must already be written.
-    package mutating func setInteger(_ value: UInt8, at index: Int) {
+    public mutating func setInteger(_ value: UInt8, at index: Int) {
         precondition(index >= self.buffer.readerIndex && index < self.writerIndex, "over what was appended")
         self.memory[index] = value
     }
 
     /// Overwrites the four bytes at `index`, which must already be written, with a big-endian value.
-    package mutating func setInteger(_ value: UInt32, at index: Int) {
+    public mutating func setInteger(_ value: UInt32, at index: Int) {
         precondition(index >= self.buffer.readerIndex && index + 4 <= self.writerIndex, "over what was appended")
         self.memory.storeBytes(of: value.bigEndian, toByteOffset: index, as: UInt32.self)
     }
 
     /// Overwrites the eight bytes at `index`, which must already be written, with a big-endian value.
-    package mutating func setInteger(_ value: UInt64, at index: Int) {
+    public mutating func setInteger(_ value: UInt64, at index: Int) {
         precondition(index >= self.buffer.readerIndex && index + 8 <= self.writerIndex, "over what was appended")
         self.memory.storeBytes(of: value.bigEndian, toByteOffset: index, as: UInt64.self)
     }
 
     /// Appends `value` as an unsigned LEB128 integer, 1 to 10 bytes, always the shortest form.
     @inlinable
-    package mutating func writeVarint(_ value: UInt64) {
+    public mutating func writeVarint(_ value: UInt64) {
         self.reserveCapacity(minimumWritableBytes: 10)
         let memory = self.memory
         var index = self.writerIndex
@@ -161,7 +160,7 @@ package struct ByteWriter: ~Copyable {
 
     /// Appends bytes.
     @inline(__always)
-    package mutating func writeBytes(_ bytes: UnsafeRawBufferPointer) {
+    public mutating func writeBytes(_ bytes: UnsafeRawBufferPointer) {
         guard let start = bytes.baseAddress, bytes.count > 0 else { return }
         self.reserveCapacity(minimumWritableBytes: bytes.count)
         self.memory.baseAddress?.advanced(by: self.writerIndex).copyMemory(from: start, byteCount: bytes.count)
@@ -169,13 +168,13 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Appends the readable bytes of `bytes`.
-    package mutating func writeImmutableBuffer(_ bytes: ByteBuffer) {
+    public mutating func writeImmutableBuffer(_ bytes: ByteBuffer) {
         if self.refersTo(bytes) { return self.appendPart(bytes) }
         bytes.withUnsafeReadableBytes { self.writeBytes($0) }
     }
 
     /// Appends the length of `bytes` as a varint, then the bytes.
-    package mutating func writeCounted(_ bytes: ByteBuffer) {
+    public mutating func writeCounted(_ bytes: ByteBuffer) {
         if self.refersTo(bytes) {
             self.writeVarint(UInt64(bytes.readableBytes))
             return self.appendPart(bytes)
@@ -184,7 +183,7 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Like `writeCounted(_:)`, for raw bytes.
-    package mutating func writeCounted(raw bytes: UnsafeRawBufferPointer) {
+    public mutating func writeCounted(raw bytes: UnsafeRawBufferPointer) {
         guard bytes.count < 0x80, let start = bytes.baseAddress else {
             self.writeVarint(UInt64(bytes.count))
             return self.writeBytes(bytes)
@@ -197,21 +196,21 @@ package struct ByteWriter: ~Copyable {
     }
 
     /// Appends the UTF-8 length of `text` as a varint, then the UTF-8 bytes.
-    package mutating func writeCounted(_ text: String) {
+    public mutating func writeCounted(_ text: String) {
         var text = text
         text.withUTF8 { self.writeCounted(raw: UnsafeRawBufferPointer($0)) }
     }
 
     /// Appends everything that was written to `other`.
-    package func copy(to other: inout ByteBuffer) {
+    public func copy(to other: inout ByteBuffer) {
         other.writeBytes(UnsafeRawBufferPointer(rebasing: self.memory[self.buffer.readerIndex..<self.writerIndex]))
     }
 
     /// A copy of what was written from `index` on.
-    package func bytes(from index: Int) -> [UInt8] { Array(self.memory[index..<self.writerIndex]) }
+    public func bytes(from index: Int) -> [UInt8] { Array(self.memory[index..<self.writerIndex]) }
 
     /// The hash of what was written from `index` on, under `seed`.
-    package func xxh3(from index: Int, seed: UInt64 = 0) -> UInt64 {
+    public func xxh3(from index: Int, seed: UInt64 = 0) -> UInt64 {
         StableHash.xxh3(UnsafeRawBufferPointer(rebasing: self.memory[index..<self.writerIndex]), seed: seed)
     }
 }

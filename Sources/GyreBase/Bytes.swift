@@ -1,8 +1,7 @@
 /// Why bytes from a client, a peer or the disk could not be decoded.
 ///
 /// Throwing this error does not allocate, because a decoder may throw it a million times a second.
-@usableFromInline
-package enum DecodeError: Error, Equatable, Sendable {
+public enum DecodeError: Error, Equatable, Sendable {
     /// The bytes end before the value does.
     case truncated
     /// A variable-length integer that is longer than needed or does not fit 64 bits.
@@ -18,7 +17,7 @@ package enum DecodeError: Error, Equatable, Sendable {
     /// A checksum that does not match.
     case checksumMismatch
 
-    @usableFromInline package static func == (a: DecodeError, b: DecodeError) -> Bool {
+    public static func == (a: DecodeError, b: DecodeError) -> Bool {
         switch (a, b) {
         case (.truncated, .truncated), (.malformedInteger, .malformedInteger): true
         case (.checksumMismatch, .checksumMismatch): true
@@ -33,7 +32,7 @@ package enum DecodeError: Error, Equatable, Sendable {
 
 extension DecodeError: CustomStringConvertible {
     /// The cause in one clause, for logs and error messages.
-    @usableFromInline package var description: String {
+    public var description: String {
         switch self {
         case .truncated: "the data is truncated"
         case .malformedInteger: "an integer is malformed"

@@ -1,20 +1,20 @@
 /// The identity of a cluster, drawn at random when it is founded. Nodes with different IDs exchange nothing
 /// (docs/internals/membership.md#cluster-identity).
-package struct ClusterID: Hashable, Comparable, Sendable, CustomStringConvertible {
+public struct ClusterID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The number, 1 to 2^64 − 1.
-    package let rawValue: UInt64
+    public let rawValue: UInt64
 
     /// Wraps a number; nil for zero, which encodes a missing ID.
-    package init?(rawValue: UInt64) {
+    public init?(rawValue: UInt64) {
         guard rawValue != 0 else { return nil }
         self.rawValue = rawValue
     }
 
     /// Draws a new ID.
-    package init(drawing random: inout SeededRandom) { self.rawValue = max(1, random.next()) }
+    public init(drawing random: inout SeededRandom) { self.rawValue = max(1, random.next()) }
 
     /// Reads sixteen hexadecimal digits, as `description` writes them; nil for anything else and for zero.
-    package init?(hexadecimal text: some StringProtocol) {
+    public init?(hexadecimal text: some StringProtocol) {
         guard text.utf8.count == 16, text.allSatisfy(\.isHexDigit), let value = UInt64(text, radix: 16) else {
             return nil
         }
@@ -22,8 +22,8 @@ package struct ClusterID: Hashable, Comparable, Sendable, CustomStringConvertibl
     }
 
     /// Sixteen hexadecimal digits.
-    package var description: String { hexadecimal(self.rawValue) }
+    public var description: String { hexadecimal(self.rawValue) }
 
     /// Numerical order. Of two proposed IDs, the larger one is kept.
-    package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+    public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }

@@ -2,30 +2,30 @@
 /// `format_version` of a data directory.
 ///
 /// A release talks only to itself and to the previous release. CONTRIBUTING.md has the rules for changing a format.
-package struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvertible {
+public struct FormatVersion: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The format of the previous release. New and migrated data directories start with it.
-    package static let previous = Self(rawValue: 29)
+    public static let previous = Self(rawValue: 29)
     /// The format of this release. A cluster adopts it once all members can read it.
-    package static let current = Self(rawValue: 30)
+    public static let current = Self(rawValue: 30)
 
     /// The version of Gyre whose format is `previous`.
-    package static let previousRelease = "0.26.0"
+    public static let previousRelease = "0.26.0"
     /// The version of Gyre whose format is `current`.
-    package static let currentRelease = "0.27.0"
+    public static let currentRelease = "0.27.0"
 
     /// The number, 1 or more.
-    package let rawValue: UInt16
+    public let rawValue: UInt16
 
     /// Accepts any number, including formats that are newer than this program.
-    package init(rawValue: UInt16) { self.rawValue = rawValue }
+    public init(rawValue: UInt16) { self.rawValue = rawValue }
 
-    package var description: String { String(self.rawValue) }
+    public var description: String { String(self.rawValue) }
 
     /// Whether a data directory with this format can still be rolled back to a version before the previous release.
     ///
     /// The previous release adopts format 28 as soon as all of its nodes are upgraded and none holds the format.
-    package var predatesPreviousRelease: Bool { self.rawValue < 28 }
+    public var predatesPreviousRelease: Bool { self.rawValue < 28 }
 
     /// Older first.
-    package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+    public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }

@@ -1,56 +1,54 @@
 /// A point in the 64-bit space that keys and virtual nodes are hashed to (Dynamo §4.2).
-@usableFromInline
-package struct Token: Hashable, Comparable, Sendable, CustomStringConvertible {
+public struct Token: Hashable, Comparable, Sendable, CustomStringConvertible {
     // swift-format-ignore: NoLeadingUnderscores
     /// The hash function that `Set` and `Dictionary` call.
-    package func _rawHashValue(seed: Int) -> Int { tableHash(self.rawValue, seed: seed) }
+    public func _rawHashValue(seed: Int) -> Int { tableHash(self.rawValue, seed: seed) }
 
     /// The position, 0 to 2^64 − 1, clockwise.
-    @usableFromInline package let rawValue: UInt64
+    public let rawValue: UInt64
 
     @inlinable
-    package init(rawValue: UInt64) { self.rawValue = rawValue }
+    public init(rawValue: UInt64) { self.rawValue = rawValue }
 
     /// Sixteen hexadecimal digits.
-    @usableFromInline package var description: String { hexadecimal(self.rawValue) }
+    public var description: String { hexadecimal(self.rawValue) }
 
     /// Clockwise order, starting at zero.
     @inlinable
-    package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+    public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
 /// The identity of a node. It lasts as long as the data directory, and does not depend on the node's address.
 ///
 /// It is chosen at random when the data directory is created, and is never zero. Safe to use from any thread.
-@usableFromInline
-package struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
+public struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The identity, 1 to 2^64 − 1.
-    @usableFromInline package let rawValue: UInt64
+    public let rawValue: UInt64
 
     @inlinable
-    package init(rawValue: UInt64) { self.rawValue = rawValue }
+    public init(rawValue: UInt64) { self.rawValue = rawValue }
 
     /// Reads sixteen hexadecimal digits, as `description` writes them; nil for anything else and for zero.
-    package init?(hexadecimal text: some StringProtocol) {
+    public init?(hexadecimal text: some StringProtocol) {
         guard text.utf8.count == 16, let value = UInt64(text, radix: 16), value != 0 else { return nil }
         self.rawValue = value
     }
 
     /// Sixteen hexadecimal digits.
-    @usableFromInline package var description: String { hexadecimal(self.rawValue) }
+    public var description: String { hexadecimal(self.rawValue) }
 
     // swift-format-ignore: NoLeadingUnderscores
     /// The hash function that `Dictionary` and `Set` call.
     @inlinable
-    package func _rawHashValue(seed: Int) -> Int { tableHash(self.rawValue, seed: seed) }
+    public func _rawHashValue(seed: Int) -> Int { tableHash(self.rawValue, seed: seed) }
 
     /// Numerical order, which all nodes use to break ties.
     @inlinable
-    package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+    public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
 /// `value` as sixteen lower-case hexadecimal digits.
-package func hexadecimal(_ value: UInt64) -> String {
+public func hexadecimal(_ value: UInt64) -> String {
     let digits = String(value, radix: 16)
     return String(repeating: "0", count: 16 - digits.utf8.count) + digits
 }

@@ -4,7 +4,7 @@
 /// Use `precondition` if the check is cheap and no input can make it fail. Use this function for every other check. It
 /// replaces `assert`, which is compiled out of the release binary that runs the simulator.
 @inlinable
-package func invariant(
+public func invariant(
     _ condition: @autoclosure () -> Bool, _ message: @autoclosure () -> String, file: StaticString = #fileID,
     line: UInt = #line
 ) {
@@ -12,8 +12,7 @@ package func invariant(
 }
 
 /// The process-wide switch for `invariant`. It never changes the result of a correct program.
-@usableFromInline
-package enum Invariants {
+public enum Invariants {
     #if DEBUG
         // Written only by `enable`, before other threads read it.
         @usableFromInline nonisolated(unsafe) static var areChecked = true
@@ -26,7 +25,7 @@ package enum Invariants {
 
     /// Turns the checks on. `report` receives the description of a failed check, and the process traps if it returns.
     /// Call this before starting any thread that checks invariants.
-    package static func enable(report: @escaping @Sendable (String) -> Void) {
+    public static func enable(report: @escaping @Sendable (String) -> Void) {
         self.areChecked = true
         self.report = report
     }

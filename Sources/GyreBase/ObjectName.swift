@@ -1,14 +1,14 @@
 public import NIOCore
 
 /// Why a bucket or key cannot name an object.
-package enum ObjectNameError: Error, Equatable, Sendable, CustomStringConvertible {
+public enum ObjectNameError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The bucket is empty or longer than the limit.
     case bucket(bytes: Int, bytesMax: Int)
     /// The key is empty or longer than the limit.
     case key(bytes: Int, bytesMax: Int)
 
     /// An error message that states the limit and the rejected length.
-    package var description: String {
+    public var description: String {
         switch self {
         case .bucket(let bytes, let bytesMax): "a bucket name must be 1 to \(bytesMax) bytes long, not \(bytes)"
         case .key(let bytes, let bytesMax): "a key must be 1 to \(bytesMax) bytes long, not \(bytes)"
@@ -20,12 +20,11 @@ package enum ObjectNameError: Error, Equatable, Sendable, CustomStringConvertibl
 ///
 /// Both parts are opaque, non-empty bytes, and may share storage with the buffer that they were sliced from. Safe to
 /// use from any thread.
-@usableFromInline
-package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConvertible {
+public struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConvertible {
     /// A bucket's name is 1 to this many bytes long (its length is one byte in a storage key).
-    package static let bucketBytesMax = 255
+    public static let bucketBytesMax = 255
     /// A key is 1 to this many bytes long.
-    package static let keyBytesMax = 4_096
+    public static let keyBytesMax = 4_096
 
     /// The bucket and key are boxed, because a request copies its name dozens of times and usually reads only the
     /// token.
@@ -43,15 +42,15 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
     @usableFromInline let parts: Parts
     /// The bucket's bytes.
     @inlinable
-    package var bucket: ByteBuffer { self.parts.bucket }
+    public var bucket: ByteBuffer { self.parts.bucket }
     /// The key's bytes.
     @inlinable
-    package var key: ByteBuffer { self.parts.key }
+    public var key: ByteBuffer { self.parts.key }
     /// The object's position on the ring, derived from the bucket and key.
-    @usableFromInline package let token: Token
+    public let token: Token
 
     /// Checks both lengths and computes the token.
-    package init(bucket: ByteBuffer, key: ByteBuffer) throws(ObjectNameError) {
+    public init(bucket: ByteBuffer, key: ByteBuffer) throws(ObjectNameError) {
         guard (1...Self.bucketBytesMax).contains(bucket.readableBytes) else {
             throw .bucket(bytes: bucket.readableBytes, bytesMax: Self.bucketBytesMax)
         }
@@ -63,26 +62,26 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
     }
 
     /// Used in test and simulator reports.
-    @usableFromInline package var debugDescription: String { "\([self.bucket, self.key].map { String(buffer: $0) })" }
+    public var debugDescription: String { "\([self.bucket, self.key].map { String(buffer: $0) })" }
 
     /// Equal names have equal tokens, so the token alone is hashed.
-    @usableFromInline package func hash(into hasher: inout Hasher) { hasher.combine(self.token) }
+    public func hash(into hasher: inout Hasher) { hasher.combine(self.token) }
 
     // swift-format-ignore: NoLeadingUnderscores
     /// The hash function that `Dictionary` and `Set` call.
     @inlinable
-    package func _rawHashValue(seed: Int) -> Int { tableHash(self.token.rawValue, seed: seed) }
+    public func _rawHashValue(seed: Int) -> Int { tableHash(self.token.rawValue, seed: seed) }
 
     /// Equal bucket and equal key.
     @inlinable
-    package static func == (a: Self, b: Self) -> Bool {
+    public static func == (a: Self, b: Self) -> Bool {
         a.token == b.token && (a.parts === b.parts || a.parts.isEqual(to: b.parts))
     }
 
     /// Storage order: by token, bucket length, bucket bytes and key bytes.
     ///
     /// This equals the bytewise order of storage keys, so a storage engine lists names in ascending order.
-    @usableFromInline package static func < (a: Self, b: Self) -> Bool {
+    public static func < (a: Self, b: Self) -> Bool {
         if a.token != b.token { return a.token < b.token }
         if a.bucket.readableBytes != b.bucket.readableBytes { return a.bucket.readableBytes < b.bucket.readableBytes }
         if a.bucket != b.bucket {
@@ -92,13 +91,13 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
     }
 
     /// Writes the bucket and the key, each with a length prefix. The decoder recomputes the token.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         buffer.writeCounted(self.bucket)
         buffer.writeCounted(self.key)
     }
 
     /// Reads what `encode` wrote.
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         let bucket = try reader.readCounted(bytesMax: Self.bucketBytesMax)
         let seed = reader.xxh3(ofLast: bucket.readableBytes)
         let key = try reader.readCounted(bytesMax: Self.keyBytesMax)
@@ -110,7 +109,7 @@ package struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConv
 
 extension [ObjectName] {
     /// The names in storage order, without duplicates.
-    package var sortedDistinct: [ObjectName] {
+    public var sortedDistinct: [ObjectName] {
         if self.indices.dropFirst().allSatisfy({ self[$0 - 1] < self[$0] }) { return self }
         var names = self.sorted()
         var count = 1

@@ -2,19 +2,19 @@
 ///
 /// The algorithm is SplitMix64 (Steele, Lea, Flood, OOPSLA 2014). Do not use it for secrets, or share it between
 /// threads.
-package struct SeededRandom: RandomNumberGenerator, Sendable {
+public struct SeededRandom: RandomNumberGenerator, Sendable {
     private var state: UInt64
 
-    package init(seed: UInt64) { self.state = seed }
+    public init(seed: UInt64) { self.state = seed }
 
     /// The next 64 bits.
-    package mutating func next() -> UInt64 {
+    public mutating func next() -> UInt64 {
         self.state &+= 0x9E37_79B9_7F4A_7C15
         return SeededRandom.mixed(self.state)
     }
 
     /// Derives an independent generator for the purpose `label`. Later draws from `self` do not affect it.
-    package func split(_ label: StaticString) -> SeededRandom {
+    public func split(_ label: StaticString) -> SeededRandom {
         var hash: UInt64 = 0xCBF2_9CE4_8422_2325
         label.withUTF8Buffer { bytes in
             for byte in bytes { hash = (hash ^ UInt64(byte)) &* 0x0000_0100_0000_01B3 }
@@ -23,25 +23,25 @@ package struct SeededRandom: RandomNumberGenerator, Sendable {
     }
 
     /// Derives a generator for item `index` of a group, such as the disks, clocks or clients.
-    package func split(_ label: StaticString, index: UInt64) -> SeededRandom {
+    public func split(_ label: StaticString, index: UInt64) -> SeededRandom {
         SeededRandom(seed: SeededRandom.mixed(self.split(label).state &+ SeededRandom.mixed(index &+ 1)))
     }
 
     /// A whole number in `0..<bound`; `bound` must be positive. Unbiased to one part in 2^64.
-    package mutating func below(_ bound: UInt64) -> UInt64 {
+    public mutating func below(_ bound: UInt64) -> UInt64 {
         precondition(bound > 0, "random number below 0")
         return self.next().multipliedFullWidth(by: bound).high
     }
 
     /// A whole number in `range`, both ends included.
-    package mutating func within(_ range: ClosedRange<Int64>) -> Int64 {
+    public mutating func within(_ range: ClosedRange<Int64>) -> Int64 {
         let width = UInt64(bitPattern: range.upperBound &- range.lowerBound)
         if width == .max { return Int64(bitPattern: self.next()) }
         return range.lowerBound &+ Int64(bitPattern: self.below(width + 1))
     }
 
     /// Returns true with probability `numerator` / `denominator`. Integers keep floating point out of the core.
-    package mutating func chance(_ numerator: UInt64, in denominator: UInt64) -> Bool {
+    public mutating func chance(_ numerator: UInt64, in denominator: UInt64) -> Bool {
         self.below(denominator) < numerator
     }
 

@@ -1,36 +1,35 @@
 /// An array that stores its first element inline, for lists that usually have one element. It allocates memory only for
 /// a second element.
-@usableFromInline
-package struct SmallArray<Element>: RandomAccessCollection, ExpressibleByArrayLiteral {
+public struct SmallArray<Element>: RandomAccessCollection, ExpressibleByArrayLiteral {
     @usableFromInline var head: Element?
     /// The elements after the first. It is empty or nil if `head` is nil.
     @usableFromInline var tail: [Element]?
 
     @inlinable
-    package init() {}
+    public init() {}
 
     @inlinable
-    package init(_ elements: some Sequence<Element>) {
+    public init(_ elements: some Sequence<Element>) {
         for element in elements { self.append(element) }
     }
 
     @inlinable
-    package init(arrayLiteral elements: Element...) { self.init(elements) }
+    public init(arrayLiteral elements: Element...) { self.init(elements) }
 
     @inlinable
-    package var startIndex: Int { 0 }
+    public var startIndex: Int { 0 }
 
     @inlinable
-    package var endIndex: Int { self.isEmpty ? 0 : 1 + (self.tail?.count ?? 0) }
+    public var endIndex: Int { self.isEmpty ? 0 : 1 + (self.tail?.count ?? 0) }
 
     @inlinable
-    package var isEmpty: Bool { self.head == nil }
+    public var isEmpty: Bool { self.head == nil }
 
     @inlinable
-    package var first: Element? { self.head }
+    public var first: Element? { self.head }
 
     @inlinable
-    package subscript(index: Int) -> Element {
+    public subscript(index: Int) -> Element {
         get {
             guard let element = index == 0 ? self.head : self.tail?[index - 1] else {
                 preconditionFailure("index out of range")
@@ -44,10 +43,10 @@ package struct SmallArray<Element>: RandomAccessCollection, ExpressibleByArrayLi
     }
 
     @inlinable
-    package mutating func append(_ element: Element) { self.insert(element, at: self.endIndex) }
+    public mutating func append(_ element: Element) { self.insert(element, at: self.endIndex) }
 
     @inlinable
-    package mutating func insert(_ element: Element, at index: Int) {
+    public mutating func insert(_ element: Element, at index: Int) {
         precondition(index >= 0 && index <= self.endIndex, "index out of range")
         guard let head = self.head else {
             self.head = element
@@ -63,7 +62,7 @@ package struct SmallArray<Element>: RandomAccessCollection, ExpressibleByArrayLi
     }
 
     @inlinable
-    package mutating func remove(at index: Int) {
+    public mutating func remove(at index: Int) {
         precondition(self.indices.contains(index), "index out of range")
         if index > 0 {
             self.tail?.remove(at: index - 1)
@@ -74,7 +73,7 @@ package struct SmallArray<Element>: RandomAccessCollection, ExpressibleByArrayLi
 
     /// Removes the matching elements. `shouldRemove` is not called in the order of the elements.
     @inlinable
-    package mutating func removeAll(where shouldRemove: (Element) -> Bool) {
+    public mutating func removeAll(where shouldRemove: (Element) -> Bool) {
         self.tail?.removeAll(where: shouldRemove)
         if let head = self.head, shouldRemove(head) { self.remove(at: 0) }
     }
@@ -84,12 +83,12 @@ extension SmallArray: Sendable where Element: Sendable {}
 
 extension SmallArray: Equatable where Element: Equatable {
     @inlinable
-    package static func == (a: Self, b: Self) -> Bool { a.elementsEqual(b) }
+    public static func == (a: Self, b: Self) -> Bool { a.elementsEqual(b) }
 }
 
 extension SmallArray: Hashable where Element: Hashable {
     @inlinable
-    package func hash(into hasher: inout Hasher) {
+    public func hash(into hasher: inout Hasher) {
         hasher.combine(self.count)
         for element in self { hasher.combine(element) }
     }

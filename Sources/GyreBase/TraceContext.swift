@@ -2,21 +2,21 @@
 ///
 /// Only the shell interprets it. The core copies it from a request to the resulting messages. Neither the trace ID nor
 /// the span ID is zero.
-package struct TraceContext: Hashable, Sendable {
+public struct TraceContext: Hashable, Sendable {
     /// Bytes of the encoded form.
-    package static let bytes = 25
+    public static let bytes = 25
 
     /// The upper half of the 128-bit trace ID.
-    package let traceHigh: UInt64
+    public let traceHigh: UInt64
     /// The lower half of the trace ID.
-    package let traceLow: UInt64
+    public let traceLow: UInt64
     /// The ID of the calling span, which is the parent of the spans that the request creates.
-    package let span: UInt64
+    public let span: UInt64
     /// The W3C trace flags, including unknown ones.
-    package let flags: UInt8
+    public let flags: UInt8
 
     /// Returns nil if the trace ID or the span ID is zero, which means that it is absent.
-    package init?(traceHigh: UInt64, traceLow: UInt64, span: UInt64, flags: UInt8) {
+    public init?(traceHigh: UInt64, traceLow: UInt64, span: UInt64, flags: UInt8) {
         guard traceHigh | traceLow != 0, span != 0 else { return nil }
         self.traceHigh = traceHigh
         self.traceLow = traceLow
@@ -25,10 +25,10 @@ package struct TraceContext: Hashable, Sendable {
     }
 
     /// Whether the caller asked for the spans of this trace to be recorded.
-    package var isSampled: Bool { self.flags & 1 == 1 }
+    public var isSampled: Bool { self.flags & 1 == 1 }
 
     /// Appends trace, span and flags, 25 bytes.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         buffer.writeInteger(self.traceHigh)
         buffer.writeInteger(self.traceLow)
         buffer.writeInteger(self.span)
@@ -36,7 +36,7 @@ package struct TraceContext: Hashable, Sendable {
     }
 
     /// Reads what `encode` wrote; refuses a trace or span of zero.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let high = try buffer.readFixed(as: UInt64.self)
         let low = try buffer.readFixed(as: UInt64.self)
         let span = try buffer.readFixed(as: UInt64.self)

@@ -1,40 +1,40 @@
-package import GyreBase
+public import GyreBase
 
 /// The ballots of one record (docs/internals/strict-keys.md). A ballot *pins* the versions that were proposed under it.
 ///
 /// A *marked* version is kept only while a ballot pins it, so a higher ballot can drop it. An *unmarked* version is
 /// kept until a write supersedes it, even if no ballot pins it.
-package struct Ballots: Hashable, Sendable {
+public struct Ballots: Hashable, Sendable {
     /// The highest ballot of one cluster.
-    package struct Entry: Hashable, Sendable {
+    public struct Entry: Hashable, Sendable {
         /// The cluster that issued the ballot.
-        package let cluster: ClusterID
-        package let ballot: WriteBallot
+        public let cluster: ClusterID
+        public let ballot: WriteBallot
         /// The versions that were proposed under the ballot and have not been superseded, sorted.
-        package internal(set) var pinned: SmallArray<Dot>
+        public internal(set) var pinned: SmallArray<Dot>
     }
 
     /// The maximum number of clusters in one record.
-    package static let clustersMax = 1_024
+    public static let clustersMax = 1_024
 
     /// Sorted by cluster.
-    package internal(set) var entries: [Entry] = []
+    public internal(set) var entries: [Entry] = []
     /// The pinned versions that are unmarked, sorted. A version that is not pinned is always unmarked.
     var unmarked: [Dot] = []
 
     /// Whether the record has no ballot.
-    package var isEmpty: Bool { self.entries.isEmpty }
+    public var isEmpty: Bool { self.entries.isEmpty }
 
     /// The highest ballot of `cluster`; zero if there is none.
-    package subscript(cluster: ClusterID) -> WriteBallot {
+    public subscript(cluster: ClusterID) -> WriteBallot {
         self.entries.first { $0.cluster == cluster }?.ballot ?? .zero
     }
 
     /// Whether a higher ballot can drop the version.
-    package func marks(_ dot: Dot) -> Bool { self.pins(dot) && !self.unmarked.contains(dot) }
+    public func marks(_ dot: Dot) -> Bool { self.pins(dot) && !self.unmarked.contains(dot) }
 
     /// Whether a higher ballot of `cluster` can drop the version.
-    package func marks(_ dot: Dot, in cluster: ClusterID) -> Bool {
+    public func marks(_ dot: Dot, in cluster: ClusterID) -> Bool {
         self.marks(dot) && self.entries.contains { $0.cluster == cluster && $0.pinned.contains(dot) }
     }
 
@@ -75,7 +75,7 @@ package struct Ballots: Hashable, Sendable {
 extension Siblings {
     /// Proposes all versions under a ballot that is higher than the cluster's current one. `new` is the version that the
     /// ballot's own write has added, which becomes marked.
-    package mutating func propose(_ ballot: WriteBallot, of cluster: ClusterID, adding new: Dot? = nil) {
+    public mutating func propose(_ ballot: WriteBallot, of cluster: ClusterID, adding new: Dot? = nil) {
         precondition(ballot > self.ballots[cluster], "the ballot of a record must not fall")
         var unmarked: [Dot] = []
         for version in self.versions where version.dot != new && !self.ballots.marks(version.dot) {
@@ -88,19 +88,19 @@ extension Siblings {
 
     /// Whether all versions are marked and no other cluster pins one, so that a higher ballot of `cluster` can drop
     /// them all. Superseding them then loses nothing, even if the superseding write is later dropped itself.
-    package func dependsOnly(on cluster: ClusterID) -> Bool {
+    public func dependsOnly(on cluster: ClusterID) -> Bool {
         self.ballots.entries.allSatisfy { $0.cluster == cluster || $0.pinned.isEmpty }
             && self.versions.allSatisfy { self.ballots.marks($0.dot) }
     }
 
     /// Whether this record and `other` have the same ballots and versions. Contexts are not compared, because one may
     /// also cover writes that a ballot has dropped.
-    package func agrees(with other: Siblings) -> Bool {
+    public func agrees(with other: Siblings) -> Bool {
         self.ballots == other.ballots && self.versions.elementsEqual(other.versions) { $0.dot == $1.dot }
     }
 
     /// Whether a merge with `other` would keep the version of `other` that has this dot.
-    package func adopts(_ dot: Dot, from other: Siblings) -> Bool {
+    public func adopts(_ dot: Dot, from other: Siblings) -> Bool {
         self.keepsUnmarked(dot, with: other) || self.ballots.joiningEntries(of: other.ballots).pins(dot)
     }
 

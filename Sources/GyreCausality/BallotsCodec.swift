@@ -1,5 +1,5 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// The ballots of a record are a prefix of its encoding, so that they can be removed without a copy:
 ///
@@ -116,19 +116,19 @@ extension Ballots {
 
 extension Siblings {
     /// Whether an encoded record has ballots.
-    package static func hasBallots(_ record: ByteBuffer) -> Bool {
+    public static func hasBallots(_ record: ByteBuffer) -> Bool {
         record.withUnsafeReadableBytes { $0.first == Ballots.firstByte }
     }
 
     /// Strips the ballot prefix, which clients cannot read. The result is a slice of `record`.
-    package static func withoutBallots(_ record: ByteBuffer) -> ByteBuffer {
+    public static func withoutBallots(_ record: ByteBuffer) -> ByteBuffer {
         var rest = record
         rest.moveReaderIndex(forwardBy: record.withUnsafeReadableBytes(Ballots.prefixBytes))
         return rest
     }
 
     /// The ballot of `cluster` in an encoded record; zero if it has none or cannot be read.
-    package static func ballot(of cluster: ClusterID, in record: ByteBuffer) -> WriteBallot {
+    public static func ballot(of cluster: ClusterID, in record: ByteBuffer) -> WriteBallot {
         guard self.hasBallots(record) else { return .zero }
         if let usual = Ballots.usual(in: record) { return usual.cluster == cluster.rawValue ? usual.ballot : .zero }
         return (try? Siblings(encoded: record))?.ballots[cluster] ?? .zero

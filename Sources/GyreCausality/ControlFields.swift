@@ -1,5 +1,5 @@
 import GyreBase
-package import NIOCore
+public import NIOCore
 
 /// The name of a *control field*, a metadata field for internal use. It starts with a zero byte, and clients never see
 /// it.
@@ -98,23 +98,23 @@ extension VersionMetadata {
     }
 
     /// The client's fields, without the control fields.
-    package var shownFields: [MetadataField] {
+    public var shownFields: [MetadataField] {
         self.hasControls ? self.fields.filter { !Self.isControl($0) } : self.fields
     }
 
     /// Whether the client's fields exceed `fieldsMax`.
-    package var hasTooManyFields: Bool {
+    public var hasTooManyFields: Bool {
         self.walk { $0.fieldCount } ?? 0 > Self.fieldsMax && self.shownFields.count > Self.fieldsMax
     }
 
     /// Whether this is the metadata of a put that deletes its key.
-    package var isEnding: Bool { self.has(.end) }
+    public var isEnding: Bool { self.has(.end) }
     /// Whether the put stores a client's whole value: it is no delete, journal entry or replay from another region.
-    package var isWholeValue: Bool {
+    public var isWholeValue: Bool {
         !self.isEnding && !self.has(.appends) && !self.has(.trim) && !self.has(.lifetime)
     }
     /// The amount that the put adds to a counter, or nil if it is not an increment.
-    package var increment: Int64? { self.control(.addition).flatMap { $0.getInteger(at: $0.readerIndex) } }
+    public var increment: Int64? { self.control(.addition).flatMap { $0.getInteger(at: $0.readerIndex) } }
 
     /// Whether the metadata has control fields.
     var hasControls: Bool { self.summary.hasControls }
@@ -164,12 +164,12 @@ extension VersionMetadata {
 }
 
 extension Version {
-    package func with(metadata: VersionMetadata, value: ByteBuffer) -> Version {
+    public func with(metadata: VersionMetadata, value: ByteBuffer) -> Version {
         Version(dot: self.dot, time: self.time, expiry: self.expiry, metadata: metadata, value: value)
     }
 
     /// A copy without control fields.
-    package var withoutControls: Version {
+    public var withoutControls: Version {
         self.metadata.hasControls ? self.with(metadata: self.metadata.with([]), value: self.value) : self
     }
 }

@@ -1,5 +1,5 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// The *tally* of a counter: the value that was last put, and each coordinator's total of increments
 /// (docs/internals/causality.md#counters).
@@ -8,7 +8,7 @@ package import NIOCore
 /// joined. Each increment is counted once, unless a later put or delete had seen it. The join is commutative,
 /// associative and idempotent. The tally is stored in the version's metadata. The version's value is the sum as text,
 /// so readers without counter support see a plain number.
-package struct Counter: Hashable, Sendable {
+public struct Counter: Hashable, Sendable {
     /// One coordinator's total of increments (`added`), and how much of it later puts had seen (`seen`). Each total is
     /// tagged with the counter of the dot that produced it, and the higher tag wins a join.
     private struct Part: Hashable, Sendable {
@@ -41,13 +41,13 @@ package struct Counter: Hashable, Sendable {
     private var parts: [(author: NodeID, part: Part)] = []
 
     /// Creates a tally without a base or increments.
-    package init() {}
+    public init() {}
 
-    package static func == (a: Counter, b: Counter) -> Bool {
+    public static func == (a: Counter, b: Counter) -> Bool {
         a.base == b.base && a.parts.elementsEqual(b.parts) { $0.author == $1.author && $0.part == $1.part }
     }
 
-    package func hash(into hasher: inout Hasher) {
+    public func hash(into hasher: inout Hasher) {
         hasher.combine(self.base)
         for (author, part) in self.parts {
             hasher.combine(author)
@@ -56,19 +56,19 @@ package struct Counter: Hashable, Sendable {
     }
 
     /// The base value plus all increments, clamped to 64 bits. Nil if the base value is not an integer.
-    package var value: Int64? {
+    public var value: Int64? {
         guard let start = self.base.map(\.value) ?? .some(0) else { return nil }
         return Int64(clamping: self.parts.reduce(Int128(start)) { $0 + Int128($1.part.added &- $1.part.seen) })
     }
 
     /// Whether `change` can be added to every coordinator's part. A part can overflow 64 bits even if the sum does not.
     /// In that case the writer puts the sum as a plain value, which resets all parts.
-    package func hasRoom(for change: Int64) -> Bool {
+    public func hasRoom(for change: Int64) -> Bool {
         self.parts.allSatisfy { !($0.part.added &- $0.part.seen).addingReportingOverflow(change).overflow }
     }
 
     /// Merges the tally of another version into this one.
-    package mutating func join(_ other: Counter) {
+    public mutating func join(_ other: Counter) {
         if self.base == nil, self.parts.isEmpty {
             self = other
             return
@@ -86,7 +86,7 @@ package struct Counter: Hashable, Sendable {
     }
 
     /// Marks the base and all increments as seen by a put or a delete, so that they no longer count.
-    package mutating func forget() {
+    public mutating func forget() {
         self.forgetBase()
         for index in self.parts.indices { self.parts[index].part.forget() }
     }
@@ -133,7 +133,7 @@ package struct Counter: Hashable, Sendable {
     }
 
     /// Adds `change` to the part of the coordinator that issued `dot`.
-    package mutating func add(_ change: Int64, by dot: Dot) {
+    public mutating func add(_ change: Int64, by dot: Dot) {
         self.change(dot.node) { part in
             part.added &+= change
             part.addedBy = dot.counter
@@ -151,7 +151,7 @@ package struct Counter: Hashable, Sendable {
     // MARK: - Versions
 
     /// The tally of a version. For a plain put, this is the version's value as the base.
-    package init(_ version: Version) {
+    public init(_ version: Version) {
         if let field = version.metadata.control(.tally), let counter = Counter(encoded: field) { self = counter }
         // A version that a plain put wrote uses its value as the base.
         if self.base == nil, !version.metadata.has(.summed), !version.isGone {
@@ -165,7 +165,7 @@ package struct Counter: Hashable, Sendable {
     }
 
     /// Parses a decimal integer. Only the canonical form is accepted.
-    package static func number(_ text: ByteBuffer) -> Int64? {
+    public static func number(_ text: ByteBuffer) -> Int64? {
         guard (1...20).contains(text.readableBytes) else { return nil }
         return text.withUnsafeReadableBytes { bytes in
             let isNegative = bytes[0] == UInt8(ascii: "-")
@@ -191,17 +191,17 @@ package struct Counter: Hashable, Sendable {
 
     /// The metadata of a put that adds `change` to the stored value. The put's own value is the sum that its writer
     /// expects.
-    package static func adding(_ change: Int64) -> VersionMetadata {
+    public static func adding(_ change: Int64) -> VersionMetadata {
         change == 1 ? self.addingOne : VersionMetadata.none.with([(.addition, ByteBuffer(integer: change))])
     }
 
     private static let addingOne = VersionMetadata.none.with([(.addition, ByteBuffer(integer: 1 as Int64))])
 
     /// The metadata of a put that deletes its key, and leaves a delete marker.
-    package static let ending = VersionMetadata.none.with([(.end, ByteBuffer())])
+    public static let ending = VersionMetadata.none.with([(.end, ByteBuffer())])
     /// The metadata of a put that deletes a collection of this kind. The put's value must have seen all deleted
     /// members.
-    package static func ending(_ kind: Collection.Kind) -> VersionMetadata {
+    public static func ending(_ kind: Collection.Kind) -> VersionMetadata {
         kind.metadata.with([(.end, ByteBuffer())])
     }
 
@@ -210,7 +210,7 @@ package struct Counter: Hashable, Sendable {
     ///
     /// The put supersedes every version that was read. Its coordinator may lack some of those versions, so it cannot
     /// compute the tally from its local record.
-    package static func carrying(
+    public static func carrying(
         _ record: ByteBuffer, in metadata: VersionMetadata, seen: Seen, at now: WallTime
     ) -> VersionMetadata {
         guard case .given = seen, Collection.Kind(metadata) == nil else { return metadata }
@@ -223,7 +223,7 @@ package struct Counter: Hashable, Sendable {
 
     /// The versions that a put supersedes. An increment without a `read` control field is added to the coordinator's
     /// local record, so it must supersede only the versions in that record.
-    package static func superseded(by metadata: VersionMetadata, seen: Seen) -> Seen {
+    public static func superseded(by metadata: VersionMetadata, seen: Seen) -> Seen {
         guard case .given = seen, metadata.has(.addition), !metadata.has(.read),
             metadata.intent.map({ $0.has(.prepared) || $0.has(.hyperLogLog) }) != true
         else {
@@ -240,7 +240,7 @@ package struct Counter: Hashable, Sendable {
 
     /// Returns the version to store for the put `version`, with its tally updated from `siblings`. `covered` tells
     /// which siblings the writer had seen. If no counter is involved, only the control fields are removed.
-    package static func version(
+    public static func version(
         _ version: Version, beside siblings: Siblings, covered: (Version) -> Bool, at now: WallTime
     ) -> Version {
         let change = version.metadata.increment
@@ -364,9 +364,9 @@ package struct Counter: Hashable, Sendable {
 
 extension Version {
     /// Whether the version may carry a tally: it has control fields and is not a journal.
-    package var isCounter: Bool { self.metadata.hasControlsBesidesOrigin && self.journal == nil }
+    public var isCounter: Bool { self.metadata.hasControlsBesidesOrigin && self.journal == nil }
     /// Whether the version's value is the sum of a counter, as opposed to a value that was put.
-    package var isSum: Bool { self.metadata.has(.summed) }
+    public var isSum: Bool { self.metadata.has(.summed) }
     /// Whether the version is a delete marker.
     fileprivate var isGone: Bool { self.metadata.isEnding }
 }

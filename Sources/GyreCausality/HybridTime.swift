@@ -1,33 +1,33 @@
-package import GyreBase
+public import GyreBase
 
 /// A timestamp from a hybrid logical clock (Kulkarni et al., OPODIS 2014). It is close to the wall clock, but later
 /// than every timestamp that its node had seen.
 ///
 /// It is shown to users, and orders values in buckets with `conflicts=lww`. In other buckets it never decides which
 /// sibling is kept. Safe to use from any thread.
-package struct HybridTime: Hashable, Comparable, Sendable {
+public struct HybridTime: Hashable, Comparable, Sendable {
     /// Milliseconds since the epoch in the upper 48 bits, the logical part in the lower 16.
-    package let rawValue: UInt64
+    public let rawValue: UInt64
 
     /// The largest number of milliseconds that fits 48 bits, in the year 10889.
-    package static let millisecondsMax: UInt64 = (1 << 48) - 1
+    public static let millisecondsMax: UInt64 = (1 << 48) - 1
     /// The earliest timestamp.
-    package static let zero = HybridTime(rawValue: 0)
+    public static let zero = HybridTime(rawValue: 0)
 
-    package init(rawValue: UInt64) { self.rawValue = rawValue }
+    public init(rawValue: UInt64) { self.rawValue = rawValue }
 
     /// Creates a timestamp from a wall-clock time, which is clamped to 48 bits, and a logical part.
-    package init(wall: WallTime, logical: UInt16) {
+    public init(wall: WallTime, logical: UInt16) {
         self.rawValue = min(wall.milliseconds, Self.millisecondsMax) << 16 | UInt64(logical)
     }
 
     /// The wall-clock part.
-    package var wall: WallTime { WallTime(milliseconds: self.rawValue >> 16) }
+    public var wall: WallTime { WallTime(milliseconds: self.rawValue >> 16) }
     /// The logical part, which orders timestamps within one millisecond.
-    package var logical: UInt16 { UInt16(truncatingIfNeeded: self.rawValue) }
+    public var logical: UInt16 { UInt16(truncatingIfNeeded: self.rawValue) }
 
     /// Orders by wall-clock part, then by logical part.
-    package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+    public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
 /// The hybrid logical clock of one node (Kulkarni et al., OPODIS 2014, figure 5).
@@ -38,25 +38,25 @@ package struct HybridTime: Hashable, Comparable, Sendable {
 /// waiting for the wall clock. A clock that is ahead of the wall clock keeps advancing with elapsed time instead of
 /// counting logical steps. Two nodes that observed the same timestamp therefore advance together, and their later
 /// timestamps follow real time.
-package struct HybridClock: Sendable {
+public struct HybridClock: Sendable {
     /// The latest timestamp that was issued or accepted.
-    package private(set) var last: HybridTime
+    public private(set) var last: HybridTime
     /// A reference point. While the clock is ahead of the wall clock, its time is `ahead.wall` plus the time that has
     /// elapsed since `ahead.instant`.
     private var ahead = Now(instant: .start, wall: WallTime(milliseconds: 0))
 
     /// How far ahead of the wall clock a timestamp may be. A later one comes from a faulty clock, and must not pull the
     /// cluster's clocks forward.
-    package static let driftMax = TimeSpan.seconds(3_600)
+    public static let driftMax = TimeSpan.seconds(3_600)
     /// While the clock is ahead, it loses one millisecond in every `slowness`, so that the wall clock catches up.
     private static let slowness: Int64 = 1_000
 
     /// Creates a clock that continues after the timestamp `last`.
-    package init(resumingAfter last: HybridTime = .zero) { self.last = last }
+    public init(resumingAfter last: HybridTime = .zero) { self.last = last }
 
     /// Returns a timestamp later than all previous ones. The clock stops only at the end of its range, in the year
     /// 10889. It is reset if the wall clock was set back by more than `driftMax`.
-    package mutating func tick(at now: Now) -> HybridTime {
+    public mutating func tick(at now: Now) -> HybridTime {
         var wall = self.wall(at: now)
         if self.last.wall > wall {
             if self.isPlausible(self.last, at: now) {
@@ -74,7 +74,7 @@ package struct HybridClock: Sendable {
     ///
     /// - Returns: false if `time` was ignored because it is more than `driftMax` ahead of the wall clock.
     @discardableResult
-    package mutating func observe(_ time: HybridTime, at now: Now) -> Bool {
+    public mutating func observe(_ time: HybridTime, at now: Now) -> Bool {
         if time <= self.last { return true }
         guard self.isPlausible(time, at: now) else { return false }
         if time.wall > self.wall(at: now) { self.ahead = Now(instant: now.instant, wall: time.wall) }

@@ -1,27 +1,27 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// A position in a *journal*, which is a value that is written once and then appended to
 /// (docs/internals/collections.md).
 ///
 /// A journal's metadata contains the mark of its end. A mark includes a checksum of all preceding bytes. A version can
 /// therefore be sent with only its last entries, as a *tail*, to a node that has the earlier entries.
-package struct JournalMark: Hashable, Sendable {
+public struct JournalMark: Hashable, Sendable {
     /// Identifies the journal. It is the checksum of the first entry.
-    package private(set) var name: UInt64 = 0
+    public private(set) var name: UInt64 = 0
     /// The hash of the last entry, seeded with the checksum of those before it.
     private var checksum: UInt64 = 0
     /// The total size of all entries in bytes, including entries that a large journal has dropped.
-    package private(set) var length = 0
+    public private(set) var length = 0
 
     /// The position before the first entry. A reader that has no part of a journal uses this mark.
-    package static let start = JournalMark()
+    public static let start = JournalMark()
 
     /// A special mark with which a get requests all entries, even of a large journal. It is not a real position.
-    package static let whole = JournalMark(checksum: 1)
+    public static let whole = JournalMark(checksum: 1)
 
     /// A special mark with which a get requests metadata only, without reading values. It is not a real position.
-    package static let head = JournalMark(checksum: 2)
+    public static let head = JournalMark(checksum: 2)
 
     /// The size of an encoded mark whose length is below 4 GiB.
     static let encodedBytesMin = 20
@@ -30,7 +30,7 @@ package struct JournalMark: Hashable, Sendable {
 
     /// A special mark with which a get requests a *page* of this journal: a bounded number of bytes from `offset` on.
     /// The response's value is then that page instead of a tail.
-    package func page(at offset: Int) -> JournalMark {
+    public func page(at offset: Int) -> JournalMark {
         var mark = JournalMark.whole
         mark.name = self.name
         mark.length = offset
@@ -38,11 +38,11 @@ package struct JournalMark: Hashable, Sendable {
     }
 
     /// Whether this mark requests a page (see `page(at:)`).
-    package var isPage: Bool { self.checksum == Self.whole.checksum && self.name != 0 }
+    public var isPage: Bool { self.checksum == Self.whole.checksum && self.name != 0 }
 
     /// Appends the name (8 bytes), the checksum (8) and the length (4). A length that does not fit is written as
     /// 0xFFFFFFFF, followed by the length in 8 bytes.
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         writer.writeInteger(self.name)
         writer.writeInteger(self.checksum)
         writer.writeInteger(UInt32(clamping: self.length))
@@ -50,7 +50,7 @@ package struct JournalMark: Hashable, Sendable {
     }
 
     /// Reads what `encode` wrote.
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         self.name = try reader.readFixed()
         self.checksum = try reader.readFixed()
         self.length = Int(try reader.readFixed(as: UInt32.self))
@@ -127,13 +127,13 @@ struct JournalEntry {
 
 extension VersionMetadata {
     /// The mark of the journal to which this put appends its value. `start` begins a new journal.
-    package var appendsTo: JournalMark? { self.control(.appends).flatMap(JournalMark.init) }
+    public var appendsTo: JournalMark? { self.control(.appends).flatMap(JournalMark.init) }
 
     /// Whether this put appends to an existing journal.
-    package var isAppending: Bool { self.appendsTo.map { $0 != .start } ?? false }
+    public var isAppending: Bool { self.appendsTo.map { $0 != .start } ?? false }
 
     /// A copy for a put that appends its value after `mark`.
-    package func appending(to mark: JournalMark) -> VersionMetadata {
+    public func appending(to mark: JournalMark) -> VersionMetadata {
         self.replacing([.appends], by: [(.appends, mark.field())])
     }
 }
@@ -141,16 +141,16 @@ extension VersionMetadata {
 extension Version {
     /// The mark at the end of the journal, or nil if the value is not a journal.
     @inline(__always)
-    package var journal: JournalMark? { self.metadata.control(.journal).flatMap(JournalMark.init) }
+    public var journal: JournalMark? { self.metadata.control(.journal).flatMap(JournalMark.init) }
 
     /// The number of journal bytes that this version omits before its value. It is zero unless the version is a tail.
-    package var bytesMissing: Int {
+    public var bytesMissing: Int {
         self.journal.map { $0.length - self.journalStart.length - self.value.readableBytes } ?? 0
     }
 
     /// The entries after `mark`. Returns nil unless the version has all of them and they continue exactly from `mark`.
     /// The mark `start` stands for the oldest entry that is still stored.
-    package func entries(after mark: JournalMark) -> ByteBuffer? {
+    public func entries(after mark: JournalMark) -> ByteBuffer? {
         let mark = mark == .start ? self.journalStart : mark
         guard let journal = self.journal, let entries = self.last(journal.length - mark.length),
             mark.advanced(over: entries) == journal
@@ -160,7 +160,7 @@ extension Version {
 
     /// The number of journal bytes after `mark`. It is zero if the mark belongs to another journal, or if the entries
     /// that follow it have been dropped.
-    package func bytes(after mark: JournalMark) -> Int {
+    public func bytes(after mark: JournalMark) -> Int {
         guard let journal = self.journal, journal.name == mark.name, journal.length > mark.length,
             mark.length >= self.journalStart.length
         else { return 0 }
@@ -168,14 +168,14 @@ extension Version {
     }
 
     /// The last `count` bytes of the value, or nil if it is shorter.
-    package func last(_ count: Int) -> ByteBuffer? {
+    public func last(_ count: Int) -> ByteBuffer? {
         guard (0...self.value.readableBytes).contains(count) else { return nil }
         return self.value.getSlice(at: self.value.writerIndex - count, length: count)
     }
 
     /// Converts this put into the journal entry after `mark`. The result is a tail, or a whole new journal. Returns nil
     /// if the journal would be too long.
-    package func entry(after mark: JournalMark) -> Version? {
+    public func entry(after mark: JournalMark) -> Version? {
         let trim = self.metadata.trim
         let start = trim?.window.start ?? .start
         guard start.length <= mark.length, start == .start || start.name == mark.name,
@@ -189,7 +189,7 @@ extension Version {
     }
 
     /// Prepends the entries of `earlier` to this tail. Returns nil if the tail does not continue that journal.
-    package func joined(behind earlier: Version) -> Version? {
+    public func joined(behind earlier: Version) -> Version? {
         guard let entries = earlier.journal.flatMap(self.entries),
             self.journalStart.length >= earlier.journalStart.length,
             let kept = earlier.last(min(earlier.value.readableBytes, self.journalBytes - entries.readableBytes))
@@ -203,23 +203,23 @@ extension Version {
 
 extension Siblings {
     /// Whether any version is a journal.
-    package var hasJournal: Bool { self.versions.contains { $0.journal != nil } }
+    public var hasJournal: Bool { self.versions.contains { $0.journal != nil } }
 
     /// Whether any version is only the tail of a journal.
-    package var hasTail: Bool { self.versions.contains { $0.bytesMissing != 0 } }
+    public var hasTail: Bool { self.versions.contains { $0.bytesMissing != 0 } }
 
     /// Decodes a record whose only version is a journal. For any other record, returns nil after reading the first
     /// bytes.
-    package init?(journal record: ByteBuffer) {
+    public init?(journal record: ByteBuffer) {
         guard Self.isJournal(record) else { return nil }
         try? self.init(encoded: record)
     }
 
     /// Whether an encoded record consists of the tail of a journal.
-    package static func isTail(_ record: ByteBuffer) -> Bool { Siblings(journal: record)?.hasTail ?? false }
+    public static func isTail(_ record: ByteBuffer) -> Bool { Siblings(journal: record)?.hasTail ?? false }
 
     /// A copy of a single-journal record with `entries` as its value.
-    package func with(entries: ByteBuffer) -> Siblings {
+    public func with(entries: ByteBuffer) -> Siblings {
         self.with(versions: self.versions.map { $0.with(metadata: $0.metadata, value: entries) })
     }
 }

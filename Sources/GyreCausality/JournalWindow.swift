@@ -1,14 +1,14 @@
 import GyreBase
-package import NIOCore
+public import NIOCore
 
 /// The part of a large collection's journal that is still stored (docs/internals/collections.md#large-collections).
-package struct JournalWindow: Hashable, Sendable {
+public struct JournalWindow: Hashable, Sendable {
     /// The mark before the oldest entry that is stored.
-    package let start: JournalMark
+    public let start: JournalMark
     /// The size of the collection, as measured by `Collection.bytes`.
-    package let liveBytes: Int
+    public let liveBytes: Int
 
-    package init(start: JournalMark, liveBytes: Int) {
+    public init(start: JournalMark, liveBytes: Int) {
         self.start = start
         self.liveBytes = liveBytes
     }
@@ -26,13 +26,13 @@ package struct JournalWindow: Hashable, Sendable {
 }
 
 /// The trimming instructions that a put of a large collection gives its coordinator. They are never stored.
-package struct JournalTrim: Hashable, Sendable {
+public struct JournalTrim: Hashable, Sendable {
     /// The window of the journal after the put.
-    package let window: JournalWindow
+    public let window: JournalWindow
     /// A long value is stored as several entries of about this size, so that later writes can drop them one by one.
-    package let pieceBytes: Int
+    public let pieceBytes: Int
 
-    package init(window: JournalWindow, pieceBytes: Int) {
+    public init(window: JournalWindow, pieceBytes: Int) {
         self.window = window
         self.pieceBytes = pieceBytes
     }
@@ -48,10 +48,10 @@ package struct JournalTrim: Hashable, Sendable {
 
 extension VersionMetadata {
     /// The trimming instructions, or nil unless this is the metadata of a put of a large collection.
-    package var trim: JournalTrim? { self.control(.trim).flatMap(JournalTrim.init) }
+    public var trim: JournalTrim? { self.control(.trim).flatMap(JournalTrim.init) }
 
     /// A copy with `trim` added, for a put that writes a large collection.
-    package func trimming(_ trim: JournalTrim) -> VersionMetadata {
+    public func trimming(_ trim: JournalTrim) -> VersionMetadata {
         var writer = ByteWriter()
         trim.window.encode(into: &writer)
         writer.writeVarint(UInt64(trim.pieceBytes))
@@ -62,7 +62,7 @@ extension VersionMetadata {
 extension Version {
     /// The stored part of a large collection's journal, or nil for any other version. It is encoded after the mark in
     /// the `journal` control field.
-    package var journalWindow: JournalWindow? {
+    public var journalWindow: JournalWindow? {
         guard let field = self.metadata.control(.journal), field.readableBytes > 2 * JournalMark.encodedBytesMin else {
             return nil
         }
@@ -74,26 +74,26 @@ extension Version {
     }
 
     /// Whether it is the journal of a large collection, which drops its oldest entries instead of being rewritten.
-    package var isLargeJournal: Bool { self.journalWindow != nil }
+    public var isLargeJournal: Bool { self.journalWindow != nil }
 
     /// The mark before the oldest entry that its journal still has.
-    package var journalStart: JournalMark { self.journalWindow?.start ?? .start }
+    public var journalStart: JournalMark { self.journalWindow?.start ?? .start }
 
     /// The byte range of the page that `mark` requests (see `isPage`). Empty if the journal lacks the page's first
     /// byte.
-    package func page(_ mark: JournalMark) -> Range<Int> {
+    public func page(_ mark: JournalMark) -> Range<Int> {
         mark.length..<mark.length + min(self.bytes(after: mark), Self.pageBytesMax)
     }
 
     private static let pageBytesMax = 1 << 20
 
     /// The size of all entries that the journal retains, even if this version is only a tail. Zero for other values.
-    package var journalBytes: Int { self.journal.map { $0.length - self.journalStart.length } ?? 0 }
+    public var journalBytes: Int { self.journal.map { $0.length - self.journalStart.length } ?? 0 }
 }
 
 extension Siblings {
     /// The only version of an encoded record, if that is the journal of a large collection.
-    package static func largeJournal(in record: ByteBuffer) -> Version? {
+    public static func largeJournal(in record: ByteBuffer) -> Version? {
         Siblings(journal: record)?.versions.first.flatMap { $0.isLargeJournal ? $0 : nil }
     }
 }

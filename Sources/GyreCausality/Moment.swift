@@ -1,27 +1,27 @@
-package import GyreBase
+public import GyreBase
 
 /// The *cutoff* of a clear: a boundary between the writes that a cluster had made by some time and all later writes
 /// (docs/internals/repair.md#clearing-a-bucket).
 ///
 /// For each author that it knows, the moment records a dot that had not been issued yet. Dots only increase, so that
 /// author's writes are classified without a clock. Safe to use from any thread.
-package struct Moment: Hashable, Sendable {
+public struct Moment: Hashable, Sendable {
     /// The maximum number of authors in a moment.
-    package static let authorsMax = 65_536
+    public static let authorsMax = 65_536
     /// The maximum length of `absent`. It exceeds every W, so further nodes would make no difference.
-    package static let absentMax = 256
+    public static let absentMax = 256
 
     /// For each known author, the lowest dot that follows the moment.
-    package private(set) var unissued: VersionVector
+    public private(set) var unissued: VersionVector
     /// The time at which the moment was taken.
-    package private(set) var date: HybridTime
+    public private(set) var date: HybridTime
     /// Whether a value is judged by its origins alone, and an unknown author counts as new. The previous release instead
     /// judges an unknown author by `date`.
-    package let isExact: Bool
+    public let isExact: Bool
     /// The nodes that did not answer, and those for which another node had hints. Only an exact moment has any.
-    package var absent: [NodeID] = []
+    public var absent: [NodeID] = []
 
-    package init(unissued: VersionVector = VersionVector(), date: HybridTime = .zero, isExact: Bool = false) {
+    public init(unissued: VersionVector = VersionVector(), date: HybridTime = .zero, isExact: Bool = false) {
         self.unissued = unissued
         self.date = date
         self.isExact = isExact
@@ -29,27 +29,27 @@ package struct Moment: Hashable, Sendable {
 
     /// Adds the dot counters and the absent nodes that another node has reported. Also takes the later timestamp,
     /// unless `isDateFixed`.
-    package mutating func merge(_ other: Moment, isDateFixed: Bool = false) {
+    public mutating func merge(_ other: Moment, isDateFixed: Bool = false) {
         self.unissued.merge(other.unissued)
         self.add(absent: other.absent)
         if !isDateFixed { self.date = max(self.date, other.date) }
     }
 
-    package mutating func add(absent nodes: [NodeID]) {
+    public mutating func add(absent nodes: [NodeID]) {
         for node in nodes where self.absent.count < Self.absentMax && !self.absent.contains(node) {
             self.absent.append(node)
         }
     }
 
     /// Makes the dots that a survey has found precede the moment, except for those of authors that it already knows.
-    package mutating func add(surveyed: VersionVector) {
+    public mutating func add(surveyed: VersionVector) {
         let unknown = surveyed.entries.filter { self.unissued.counter(of: $0.node) == 0 }
         let next = unknown.map { Dot(node: $0.node, counter: min($0.counter, .max - 1) + 1) }
         self.unissued.merge(VersionVector(sorted: next))
     }
 
     /// Whether the version's value was created before this moment.
-    package func isAfter(_ version: Version) -> Bool {
+    public func isAfter(_ version: Version) -> Bool {
         self.isExact ? self.isAfter(anyOf: version.origins) : self.isAfter(version.dot, version.time)
     }
 
@@ -65,7 +65,7 @@ package struct Moment: Hashable, Sendable {
     /// It also covers what those versions superseded, so that a stale owner stops returning such values. A context
     /// cannot cover a dot without the earlier dots of the same node. If a version follows the moment, the versions with
     /// higher dots of that node are therefore kept too.
-    package func context(of object: Siblings) -> VersionVector {
+    public func context(of object: Siblings) -> VersionVector {
         var context = object.context
         for version in object.versions where !self.isAfter(version) { context.lower(below: version.dot) }
         return context
@@ -77,7 +77,7 @@ package struct Moment: Hashable, Sendable {
 extension Moment {
     /// Appends `unissued` and `date`, and for an exact moment the list `absent`. The kind of the message tells whether
     /// the moment is exact.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         self.unissued.encode(into: &buffer)
         buffer.writeInteger(self.date.rawValue)
         guard self.isExact else { return }
@@ -86,7 +86,7 @@ extension Moment {
     }
 
     /// Reads what `encode` wrote.
-    package init(decoding buffer: inout ByteReader, isExact: Bool) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader, isExact: Bool) throws(DecodeError) {
         let unissued = try VersionVector(decoding: &buffer, countMax: Self.authorsMax)
         self.init(unissued: unissued, date: HybridTime(rawValue: try buffer.readFixed()), isExact: isExact)
         guard isExact else { return }

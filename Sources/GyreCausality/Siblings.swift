@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 import NIOCore
 
 /// One replica's record of one key: a dotted version vector set (Almeida et al., "Scalable and accurate causality
@@ -10,28 +10,28 @@ import NIOCore
 ///
 /// Unlike in the paper, dots are explicit and counters are node-wide. The context is therefore a plain vector, and a
 /// version's position in the list has no meaning. Safe to use from any thread.
-package struct Siblings: Hashable, Sendable {
+public struct Siblings: Hashable, Sendable {
     /// The causal context, which covers the current versions too. A client receives it with a read and returns it with
     /// its next put.
-    package private(set) var context: VersionVector
+    public private(set) var context: VersionVector
     /// The concurrent values, sorted by dot. A record with a context but no versions is a tombstone.
-    package private(set) var versions: [Version]
+    public private(set) var versions: [Version]
     /// The ballots of a strict key; empty for all others.
-    package internal(set) var ballots = Ballots()
+    public internal(set) var ballots = Ballots()
 
     /// The limit on siblings for client writes. It does not apply to merges and repairs.
-    package static let siblingsMax = 100
+    public static let siblingsMax = 100
     /// The most bytes that a restore or an import stores under one key: the largest record that still fits into a frame.
-    package static let restoredBytesMax = 255 << 20
+    public static let restoredBytesMax = 255 << 20
 
     /// A key that was never written.
-    package init() {
+    public init() {
         self.context = VersionVector()
         self.versions = []
     }
 
     /// The caller must ensure that `versions` are sorted by dot and covered by `context`.
-    package init(context: VersionVector, sorted versions: [Version]) {
+    public init(context: VersionVector, sorted versions: [Version]) {
         self.context = context
         self.versions = versions
         self.checkInvariants()
@@ -47,14 +47,14 @@ package struct Siblings: Hashable, Sendable {
 
     /// A copy with the same context and ballots. `versions` must be a subset of the current versions, possibly
     /// converted.
-    package func with(versions: [Version]) -> Siblings {
+    public func with(versions: [Version]) -> Siblings {
         var ballots = self.ballots
         ballots.retain(versions)
         return Siblings(context: self.context, sorted: versions, ballots: ballots)
     }
 
     /// A validating initializer for checkers and tests. Returns nil if the arguments break an invariant.
-    package init?(context: VersionVector, versions: [Version]) {
+    public init?(context: VersionVector, versions: [Version]) {
         guard versions.allSatisfy({ context.covers($0.dot) }),
             zip(versions, versions.dropFirst()).allSatisfy({ $0.dot < $1.dot })
         else { return nil }
@@ -62,22 +62,22 @@ package struct Siblings: Hashable, Sendable {
     }
 
     /// True when the key was never written.
-    package var isEmpty: Bool { self.context.isEmpty && self.versions.isEmpty }
+    public var isEmpty: Bool { self.context.isEmpty && self.versions.isEmpty }
 
     /// True when the key was written and every value of it was deleted.
-    package var isTombstone: Bool { !self.context.isEmpty && self.versions.isEmpty }
+    public var isTombstone: Bool { !self.context.isEmpty && self.versions.isEmpty }
 
     /// Whether `dot` is newer than every dot of its node in the context, as `put` requires.
     ///
     /// If this is false for a newly issued dot, the key's context was forged or the node's disk was rolled back. The
     /// coordinator must then refuse the put.
-    package func isFresh(_ dot: Dot) -> Bool { dot.counter > self.context.counter(of: dot.node) }
+    public func isFresh(_ dot: Dot) -> Bool { dot.counter > self.context.counter(of: dot.node) }
 
     /// Adds `version`, whose dot the coordinator has just issued, and removes the versions that its writer had seen.
     ///
     /// The dot must satisfy `isFresh`. A client's context that already covers this dot can only be forged. The
     /// coordinator's entry in the context is then lowered to this dot, so that it cannot hide later puts.
-    package mutating func put(_ version: Version, seen: Seen) {
+    public mutating func put(_ version: Version, seen: Seen) {
         precondition(self.isFresh(version.dot), "dot \(version.dot) put again")
         self.remove(seen: seen)
         self.context.reset(to: version.dot)
@@ -89,14 +89,14 @@ package struct Siblings: Hashable, Sendable {
 
     /// Removes the versions that the writer had seen. A delete needs no dot. Concurrent puts are not covered, and
     /// remain.
-    package mutating func delete(seen: Seen) {
+    public mutating func delete(seen: Seen) {
         self.remove(seen: seen)
         self.checkInvariants()
     }
 
     /// A copy without the versions that have expired at `wall`, with the same context. If `date` is given, expired
     /// versions written before it are kept.
-    package func hidingExpired(at wall: WallTime, datedSince date: WallTime? = nil) -> Siblings {
+    public func hidingExpired(at wall: WallTime, datedSince date: WallTime? = nil) -> Siblings {
         func isHidden(_ version: Version) -> Bool { version.isExpired(at: wall, datedSince: date) }
         guard self.versions.contains(where: isHidden) else { return self }
         var copy = self
@@ -109,14 +109,14 @@ package struct Siblings: Hashable, Sendable {
     ///
     /// Among plain values, the latest hybrid time wins, and the greater dot breaks a tie. The result keeps the whole
     /// context, so the reader's next put supersedes all siblings.
-    package func showingLatest() -> Siblings {
+    public func showingLatest() -> Siblings {
         guard self.versions.count > 1, let latest = self.versions.max(by: { ($0.time, $0.dot) < ($1.time, $1.dot) })
         else { return self }
         return self.followsRules ? self.merged(at: .ended, keepsSiblings: true) : self.with(versions: [latest])
     }
 
     /// A copy with empty values. The context, dots, timestamps and metadata are kept.
-    package func withoutValues() -> Siblings {
+    public func withoutValues() -> Siblings {
         var shown = self
         shown.versions = self.versions.map {
             Version(dot: $0.dot, time: $0.time, expiry: $0.expiry, metadata: $0.metadata, value: ByteBuffer())
@@ -125,7 +125,7 @@ package struct Siblings: Hashable, Sendable {
     }
 
     /// A copy with only what a merge and `Heads` need. It has no values and no client metadata.
-    package func heads() -> Siblings {
+    public func heads() -> Siblings {
         var shown = self
         shown.versions = self.versions.map {
             Version(dot: $0.dot, time: $0.time, expiry: $0.expiry, metadata: $0.metadata.head, value: ByteBuffer())
@@ -140,14 +140,14 @@ package struct Siblings: Hashable, Sendable {
     ///
     /// It omits `dot` too if the same coordinator issued an older sibling, because one entry cannot cover the later dot
     /// without the earlier one. The writer's next put then leaves an extra sibling, which loses no data.
-    package func contextAfterPut(of dot: Dot) -> VersionVector {
+    public func contextAfterPut(of dot: Dot) -> VersionVector {
         var result = self.context
         for version in self.versions where version.dot != dot && !version.isEnded { result.lower(below: version.dot) }
         return result
     }
 
     /// The context to return after a delete. It excludes the remaining siblings, which the writer has never seen.
-    package func contextAfterDelete() -> VersionVector {
+    public func contextAfterDelete() -> VersionVector {
         var result = self.context
         for version in self.versions where !version.isEnded { result.lower(below: version.dot) }
         return result
@@ -178,16 +178,16 @@ package struct Siblings: Hashable, Sendable {
 // MARK: - Merge
 
 /// The result of merging two records.
-package struct MergeOutcome: Hashable, Sendable {
+public struct MergeOutcome: Hashable, Sendable {
     /// The record changed, so the replica must write it.
-    package var changed = false
+    public var changed = false
     /// The two sides had different values for one dot. Dots must be unique, so this must be reported.
-    package var clashed = false
+    public var clashed = false
 
     /// Neither changed nor clashed.
-    package static let unchanged = MergeOutcome()
+    public static let unchanged = MergeOutcome()
 
-    package init(changed: Bool = false, clashed: Bool = false) {
+    public init(changed: Bool = false, clashed: Bool = false) {
         self.changed = changed
         self.clashed = clashed
     }
@@ -201,7 +201,7 @@ extension Siblings {
     /// If one dot has two values, which should never happen, the greater encoding wins so that all replicas still
     /// agree. Does not allocate if `other` contains nothing new.
     @discardableResult
-    package mutating func merge(_ other: Siblings) -> MergeOutcome {
+    public mutating func merge(_ other: Siblings) -> MergeOutcome {
         if other.context.isEmpty { return .unchanged }
         if self.context.isEmpty {
             self = other

@@ -1,20 +1,20 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// The information in the header of an encoded record.
-package struct SiblingsSummary: Hashable, Sendable {
+public struct SiblingsSummary: Hashable, Sendable {
     /// How many versions follow; zero for a tombstone or a key never written.
-    package let versionCount: Int
+    public let versionCount: Int
     /// Whether any version has an expiry, in which case a reader must check the clock.
-    package let hasExpiry: Bool
+    public let hasExpiry: Bool
     /// Whether any version is a journal.
-    package let hasJournal: Bool
+    public let hasJournal: Bool
 }
 
 /// What the storage engine must know of a record's only version.
-package struct VersionOutline: Equatable, Sendable {
-    package let hasExpiry: Bool
-    package let hasFieldsEnd: Bool
+public struct VersionOutline: Equatable, Sendable {
+    public let hasExpiry: Bool
+    public let hasFieldsEnd: Bool
 }
 
 /// The frozen numbers of the encoding; docs/internals/storage-format.md shows the bytes. Never renumber.
@@ -35,17 +35,17 @@ private enum Format {
 
 extension Siblings {
     /// The number of versions in an encoded record, read from its header. Nil if the header is invalid.
-    package static func versionCount(of record: ByteBuffer) -> Int? {
+    public static func versionCount(of record: ByteBuffer) -> Int? {
         var rest = ByteReader(record)
         return (try? self.readSummary(from: &rest))?.versionCount
     }
 
     /// The maximum number of versions that `init(decoding:)` accepts. Concurrent puts may exceed `siblingsMax`, but
     /// never this limit.
-    package static let siblingsDecodedMax = 4_096
+    public static let siblingsDecodedMax = 4_096
 
     /// Appends the canonical encoding. Equal values have equal bytes.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         let (flags, bytes) = self.head
         buffer.reserveCapacity(minimumWritableBytes: bytes)
         self.encode(flags, into: &buffer)
@@ -72,7 +72,7 @@ extension Siblings {
     }
 
     /// The canonical encoding in a new buffer.
-    package var encoded: ByteBuffer {
+    public var encoded: ByteBuffer {
         let (flags, bytes) = self.head
         var writer = ByteWriter(capacity: bytes)
         self.encode(flags, into: &writer)
@@ -80,7 +80,7 @@ extension Siblings {
     }
 
     /// Decodes a record that fills all of `buffer`.
-    package init(encoded buffer: ByteBuffer) throws(DecodeError) {
+    public init(encoded buffer: ByteBuffer) throws(DecodeError) {
         var reader = ByteReader(buffer)
         try self.init(decoding: &reader)
         try reader.requireEnd()
@@ -90,7 +90,7 @@ extension Siblings {
     ///
     /// Throws for any non-canonical input: an unknown format, versions that are unsorted or outside the context, flags
     /// that contradict the versions, or an exceeded limit.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         var start = buffer
         let summary = try Self.readSummary(from: &buffer)
         let context = try VersionVector(decoding: &buffer)
@@ -116,14 +116,14 @@ extension Siblings {
     }
 
     /// Decodes only the context of an encoded record. The versions are not validated.
-    package static func context(of record: ByteBuffer) throws(DecodeError) -> VersionVector {
+    public static func context(of record: ByteBuffer) throws(DecodeError) -> VersionVector {
         var reader = ByteReader(record)
         _ = try self.readSummary(from: &reader)
         return try VersionVector(decoding: &reader)
     }
 
     /// Whether the context of an encoded record covers all that `other` covers. False for a malformed record.
-    package static func context(of record: ByteBuffer, descendsFrom other: VersionVector) -> Bool {
+    public static func context(of record: ByteBuffer, descendsFrom other: VersionVector) -> Bool {
         var reader = ByteReader(record)
         do throws(DecodeError) {
             _ = try self.readSummary(from: &reader)
@@ -141,7 +141,7 @@ extension Siblings {
     /// Builds a copy of a record with an empty value, given only its first bytes (`beginning`) and its total size.
     /// Returns nil unless the record has exactly one version, which is not a journal, and `beginning` contains
     /// everything before the value.
-    package static func head(ofRecordBeginningWith beginning: ByteBuffer, recordBytes: Int) -> ByteBuffer? {
+    public static func head(ofRecordBeginningWith beginning: ByteBuffer, recordBytes: Int) -> ByteBuffer? {
         var reader = ByteReader(beginning)
         guard let summary = try? self.readSummary(from: &reader), summary.versionCount == 1, !summary.hasJournal,
             let context = try? VersionVector(decoding: &reader),
@@ -165,7 +165,7 @@ extension Siblings {
     ///
     /// A record with ballots takes this path only if its version is marked (see `Ballots`), and `proposal` has a higher
     /// ballot of the same cluster.
-    package static func replacing(
+    public static func replacing(
         _ record: ByteBuffer, by version: Version, seen: Seen, proposal: WriteProposal? = nil
     ) -> (ByteBuffer, VersionVector)? {
         guard version.metadata.isEmpty else { return nil }
@@ -200,7 +200,7 @@ extension Siblings {
     /// `stored` is certain to yield exactly `incoming`. Returns nil if a merge must decide.
     ///
     /// The new context must cover the stored one, and the stored context must not cover the new version.
-    package static func outline(of incoming: ByteBuffer, ifItReplaces stored: ByteBuffer) -> VersionOutline? {
+    public static func outline(of incoming: ByteBuffer, ifItReplaces stored: ByteBuffer) -> VersionOutline? {
         guard self.ballotsAllow(incoming, toReplace: stored) else { return nil }
         var reader = ByteReader(incoming)
         do throws(DecodeError) {
@@ -252,23 +252,23 @@ extension Siblings {
     }
 
     /// Decodes only the header, in constant time and without allocating. The rest is not validated.
-    package static func peek(_ buffer: ByteBuffer) throws(DecodeError) -> SiblingsSummary {
+    public static func peek(_ buffer: ByteBuffer) throws(DecodeError) -> SiblingsSummary {
         var reader = ByteReader(buffer)
         return try self.readSummary(from: &reader)
     }
 
     /// Whether the header shows that the record's only version is a journal.
-    package static func isJournal(_ record: ByteBuffer) -> Bool { record.withUnsafeReadableBytes(self.isJournal) }
+    public static func isJournal(_ record: ByteBuffer) -> Bool { record.withUnsafeReadableBytes(self.isJournal) }
 
     /// Like `isJournal(_:)`, for raw bytes.
-    package static func isJournal(_ bytes: UnsafeRawBufferPointer) -> Bool {
+    public static func isJournal(_ bytes: UnsafeRawBufferPointer) -> Bool {
         let start = Ballots.prefixBytes(of: bytes)
         return bytes.count > start + 1 && bytes[start] & Format.someJournal != 0 && bytes[start + 1] == 1
     }
 
     /// The hash of an encoded record. If its only version is a journal, the entries are excluded, because the mark
     /// already contains their checksum. A tail thus has the same hash as the whole journal.
-    package static func hash(_ record: ByteBuffer, seed: UInt64) -> UInt64 {
+    public static func hash(_ record: ByteBuffer, seed: UInt64) -> UInt64 {
         record.withUnsafeReadableBytes { bytes in
             guard self.isJournal(bytes), let journal = try? Siblings(encoded: record) else {
                 return StableHash.xxh3(bytes, seed: seed)
@@ -279,10 +279,10 @@ extension Siblings {
 
     /// The value that a reader of a bucket with `conflicts=lww` sees, as a slice of `buffer`. Nil for a tombstone or a
     /// malformed record. Expiry is ignored. Does not allocate in the usual case of one version.
-    package static func latestValue(of buffer: ByteBuffer) -> ByteBuffer? { self.latest(of: buffer)?.value }
+    public static func latestValue(of buffer: ByteBuffer) -> ByteBuffer? { self.latest(of: buffer)?.value }
 
     /// Like `latestValue(of:)`, but also reports whether the value is a collection.
-    package static func latest(of buffer: ByteBuffer) -> (value: ByteBuffer, isCollection: Bool)? {
+    public static func latest(of buffer: ByteBuffer) -> (value: ByteBuffer, isCollection: Bool)? {
         var rest = ByteReader(buffer)
         guard let summary = try? self.readSummary(from: &rest) else { return nil }
         guard summary.versionCount == 1 else {
@@ -299,7 +299,7 @@ extension Siblings {
 
     /// The latest timestamp in an encoded record, or nil for a tombstone or a malformed record. Does not allocate for a
     /// single version.
-    package static func latestTime(of buffer: ByteBuffer) -> HybridTime? {
+    public static func latestTime(of buffer: ByteBuffer) -> HybridTime? {
         var latest: HybridTime?
         let isValid = self.allContents(of: buffer) { content in
             guard let time = try? content.readFixed(as: UInt64.self) else { return false }
@@ -311,7 +311,7 @@ extension Siblings {
 
     /// A time by which all fields of the hash in an encoded record have expired. Nil for any other record, and if the key
     /// itself expires by then. Does not allocate for a single version.
-    package static func fieldsEnd(of buffer: ByteBuffer) -> UInt64? {
+    public static func fieldsEnd(of buffer: ByteBuffer) -> UInt64? {
         var last: UInt64?
         let allEnd = self.allContents(of: buffer) { content in
             guard let (flags, expiry) = try? Version.readExpiry(from: &content), flags & Format.metadata != 0,
@@ -327,7 +327,7 @@ extension Siblings {
 
     /// The earliest expiry in an encoded record, or nil if it has none or is malformed. Does not allocate for a single
     /// version.
-    package static func earliestExpiry(of buffer: ByteBuffer) -> WallTime? {
+    public static func earliestExpiry(of buffer: ByteBuffer) -> WallTime? {
         var earliest: UInt64?
         let isValid = self.allContents(of: buffer, ifExpiring: true) { content in
             guard let (_, expiry) = try? Version.readExpiry(from: &content) else { return false }
@@ -338,7 +338,7 @@ extension Siblings {
     }
 
     /// Whether a version of an encoded record has expired by `time`, or is a hash, whose fields may have.
-    package static func mayHaveExpired(_ record: ByteBuffer, by time: WallTime) -> Bool {
+    public static func mayHaveExpired(_ record: ByteBuffer, by time: WallTime) -> Bool {
         record.readableBytes > 0
             && !self.allContents(of: record) { content in
                 guard let (flags, expiry) = try? Version.readExpiry(from: &content), expiry ?? .max > time.milliseconds
@@ -399,7 +399,7 @@ extension Siblings {
 }
 
 extension Version {
-    package var outline: VersionOutline {
+    public var outline: VersionOutline {
         VersionOutline(hasExpiry: self.expiry != nil, hasFieldsEnd: self.metadata.hasFieldsEnd)
     }
 

@@ -1,25 +1,25 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// The value that one put stored for a key. Concurrent versions are siblings.
 ///
 /// The buffers may be slices, which keep their source buffer alive. Safe to use from any thread.
-package struct Version: Hashable, Sendable {
+public struct Version: Hashable, Sendable {
     /// The unique identifier of the put.
-    package let dot: Dot
+    public let dot: Dot
     /// When the coordinator accepted the put. Used for display and last-write-wins, never for causality.
-    package let time: HybridTime
+    public let time: HybridTime
     /// When the value expires, or nil if it has no TTL.
-    package let expiry: WallTime?
+    public let expiry: WallTime?
     /// The content type, the client's fields and the control fields.
-    package let metadata: VersionMetadata
+    public let metadata: VersionMetadata
     /// The value itself, at most `valueBytesMax` bytes.
-    package let value: ByteBuffer
+    public let value: ByteBuffer
 
     /// The maximum value size that the decoder accepts. The limit for clients is lower (32 MiB by default).
-    package static let valueBytesMax = 256 << 20
+    public static let valueBytesMax = 256 << 20
 
-    package init(dot: Dot, time: HybridTime, expiry: WallTime?, metadata: VersionMetadata, value: ByteBuffer) {
+    public init(dot: Dot, time: HybridTime, expiry: WallTime?, metadata: VersionMetadata, value: ByteBuffer) {
         invariant(value.readableBytes <= Self.valueBytesMax, "value of \(value.readableBytes) bytes")
         self.dot = dot
         self.time = time
@@ -30,14 +30,14 @@ package struct Version: Hashable, Sendable {
 
     /// Whether the value has expired at `wall`. If `date` is given, the value must also have been written at or after
     /// it.
-    package func isExpired(at wall: WallTime, datedSince date: WallTime? = nil) -> Bool {
+    public func isExpired(at wall: WallTime, datedSince date: WallTime? = nil) -> Bool {
         guard let expiry = self.expiry else { return false }
         return expiry <= wall && date.map { $0 <= self.time.wall } ?? true
     }
 }
 
 /// The versions that the writer of a put or a delete has seen, and that the write therefore supersedes.
-package enum Seen: Hashable, Sendable {
+public enum Seen: Hashable, Sendable {
     /// The versions that this context covers. The writer received it in an earlier response.
     case given(VersionVector)
     /// All versions that the coordinator stores.
@@ -46,7 +46,7 @@ package enum Seen: Hashable, Sendable {
     case blind
 
     /// Whether the writer had seen the stored version with this dot.
-    package func covers(_ dot: Dot) -> Bool {
+    public func covers(_ dot: Dot) -> Bool {
         switch self {
         case .given(let context): context.covers(dot)
         case .overwrite: true

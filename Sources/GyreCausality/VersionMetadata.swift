@@ -1,17 +1,17 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// A name and value that a client stores with its data, such as an `X-Riak-Meta-*` header of the HTTP interface.
 ///
 /// Safe to use from any thread.
-package struct MetadataField: Hashable, Sendable {
+public struct MetadataField: Hashable, Sendable {
     /// The name, as the client gave it.
-    package let name: ByteBuffer
+    public let name: ByteBuffer
     /// The value, as the client gave it.
-    package let value: ByteBuffer
+    public let value: ByteBuffer
 
     /// Pairs a name with a value; `VersionMetadata` checks the lengths.
-    package init(name: ByteBuffer, value: ByteBuffer) {
+    public init(name: ByteBuffer, value: ByteBuffer) {
         self.name = name
         self.value = value
     }
@@ -21,7 +21,7 @@ package struct MetadataField: Hashable, Sendable {
 ///
 /// Every instance is within the limits below, so it can always be encoded and decoded again. The fields keep the
 /// client's order, which is significant for equality. Safe to use from any thread.
-package struct VersionMetadata: Hashable, Sendable {
+public struct VersionMetadata: Hashable, Sendable {
     /// The metadata is kept encoded, so that decoding and copying allocate nothing. Empty metadata is nil rather than
     /// an empty buffer: all empty buffers share one reference count, on which threads would contend.
     private let storage: Storage?
@@ -39,9 +39,9 @@ package struct VersionMetadata: Hashable, Sendable {
         }
     }
 
-    package static func == (a: Self, b: Self) -> Bool { a.bytes == b.bytes }
+    public static func == (a: Self, b: Self) -> Bool { a.bytes == b.bytes }
 
-    package func hash(into hasher: inout Hasher) { hasher.combine(self.bytes) }
+    public func hash(into hasher: inout Hasher) { hasher.combine(self.bytes) }
 
     /// What the merge rules ask of every version. It is computed once, from `bytes`.
     struct Summary: Hashable {
@@ -55,10 +55,10 @@ package struct VersionMetadata: Hashable, Sendable {
     }
 
     /// The content type, not interpreted; empty when the client gave none.
-    package var contentType: ByteBuffer { self.walk { $0.type }.map(self.slice) ?? ByteBuffer() }
+    public var contentType: ByteBuffer { self.walk { $0.type }.map(self.slice) ?? ByteBuffer() }
 
     /// The client's fields, in the client's order.
-    package var fields: [MetadataField] {
+    public var fields: [MetadataField] {
         self.walk { walk in
             var fields: [MetadataField] = []
             while let (name, value) = walk.next() {
@@ -69,16 +69,16 @@ package struct VersionMetadata: Hashable, Sendable {
     }
 
     /// No content type and no fields.
-    package static var none: VersionMetadata { VersionMetadata() }
+    public static var none: VersionMetadata { VersionMetadata() }
 
     /// The longest content type.
-    package static let contentTypeBytesMax = 255
+    public static let contentTypeBytesMax = 255
     /// The maximum number of client fields.
-    package static let fieldsMax = 64
+    public static let fieldsMax = 64
     /// The maximum number of fields, including control fields.
     static let storedFieldsMax = 127
     /// The maximum size of one field's name and value together.
-    package static let fieldBytesMax = 4_096
+    public static let fieldBytesMax = 4_096
 
     private init() { self.storage = nil }
 
@@ -94,7 +94,7 @@ package struct VersionMetadata: Hashable, Sendable {
     }
 
     /// Creates metadata from a client's values. Throws if a limit is exceeded.
-    package init(contentType: ByteBuffer, fields: [MetadataField]) throws(DecodeError) {
+    public init(contentType: ByteBuffer, fields: [MetadataField]) throws(DecodeError) {
         guard contentType.readableBytes <= Self.contentTypeBytesMax else {
             throw .tooLong(bytes: UInt64(contentType.readableBytes), bytesMax: UInt64(Self.contentTypeBytesMax))
         }
@@ -119,19 +119,19 @@ package struct VersionMetadata: Hashable, Sendable {
     }
 
     /// Whether there is no content type and no field.
-    package var isEmpty: Bool { if case .none = self.storage { true } else { false } }
+    public var isEmpty: Bool { if case .none = self.storage { true } else { false } }
 
     /// An upper bound on the encoded size.
-    package var encodedBytesMax: Int { self.bytes?.readableBytes ?? 2 }
+    public var encodedBytesMax: Int { self.bytes?.readableBytes ?? 2 }
 
     /// Appends the canonical encoding: the content type, the number of fields, and each field's name and value. All
     /// strings are length-prefixed.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         if let bytes = self.bytes { buffer.writeImmutableBuffer(bytes) } else { buffer.writeInteger(0 as UInt16) }
     }
 
     /// Reads what `encode` wrote, without copying the bytes. Throws if a size or count limit is exceeded.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let before = buffer.readableBytes
         let summary = try Self.skip(in: &buffer)
         self.init(encoded: buffer.slice(ofLast: before - buffer.readableBytes), summary)

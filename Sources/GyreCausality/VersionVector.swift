@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 
 /// A set of dots, represented by one counter per node. It is the causal context of a key.
 ///
@@ -8,20 +8,20 @@ package import GyreBase
 ///
 /// Entries are sorted by node, with one entry per node and counters of at least 1. Equal sets therefore have equal
 /// values and equal encodings. Safe to use from any thread.
-package struct VersionVector: Hashable, Sendable {
+public struct VersionVector: Hashable, Sendable {
     /// The highest covered dot of each node, sorted by node.
-    package private(set) var entries: [Dot]
+    public private(set) var entries: [Dot]
 
     /// The maximum number of entries that `init(decoding:)` accepts. Real contexts stay far below it, and it bounds the
     /// size of forged ones.
-    package static let actorsMax = 1_024
+    public static let actorsMax = 1_024
     /// The minimum size of an encoded entry: a node ID and a one-byte counter.
     private static let entryBytesMin = 9
 
-    package init() { self.entries = [] }
+    public init() { self.entries = [] }
 
     /// Creates a vector that covers `entries`, which may be in any order. The highest counter of each node is kept.
-    package init(_ entries: [Dot]) {
+    public init(_ entries: [Dot]) {
         self.entries = []
         self.entries.reserveCapacity(entries.count)
         for dot in entries { self.record(dot) }
@@ -34,19 +34,19 @@ package struct VersionVector: Hashable, Sendable {
     }
 
     /// True when no dot is covered.
-    package var isEmpty: Bool { self.entries.isEmpty }
+    public var isEmpty: Bool { self.entries.isEmpty }
 
     /// The highest covered counter of `node`; zero when none is.
-    package func counter(of node: NodeID) -> UInt64 {
+    public func counter(of node: NodeID) -> UInt64 {
         let index = self.position(of: node)
         return index < self.entries.count && self.entries[index].node == node ? self.entries[index].counter : 0
     }
 
     /// Whether the vector includes the write `dot`.
-    package func covers(_ dot: Dot) -> Bool { self.counter(of: dot.node) >= dot.counter }
+    public func covers(_ dot: Dot) -> Bool { self.counter(of: dot.node) >= dot.counter }
 
     /// True when every dot that `other` covers is covered here too; equal vectors descend from each other.
-    package func descends(from other: VersionVector) -> Bool {
+    public func descends(from other: VersionVector) -> Bool {
         if other.entries.count > self.entries.count { return false }
         var index = 0
         for entry in other.entries {
@@ -59,7 +59,7 @@ package struct VersionVector: Hashable, Sendable {
     }
 
     /// Extends the vector to cover everything that `other` covers. Allocates only if it must grow.
-    package mutating func merge(_ other: VersionVector) {
+    public mutating func merge(_ other: VersionVector) {
         if self.entries.isEmpty {
             self.entries = other.entries
             return
@@ -74,7 +74,7 @@ package struct VersionVector: Hashable, Sendable {
     }
 
     /// The vector that covers exactly the dots that both vectors cover.
-    package func intersection(_ other: VersionVector) -> VersionVector {
+    public func intersection(_ other: VersionVector) -> VersionVector {
         if other.descends(from: self) { return self }
         let common = self.entries.compactMap { entry -> Dot? in
             let counter = min(entry.counter, other.counter(of: entry.node))
@@ -84,7 +84,7 @@ package struct VersionVector: Hashable, Sendable {
     }
 
     /// Raises the entry of the dot's node, if necessary, so that it covers `dot`.
-    package mutating func record(_ dot: Dot) {
+    public mutating func record(_ dot: Dot) {
         let index = self.position(of: dot.node)
         if index < self.entries.count, self.entries[index].node == dot.node {
             if self.entries[index].counter < dot.counter { self.entries[index] = dot }
@@ -155,7 +155,7 @@ extension VersionVector {
     var encodedBytesMax: Int { 10 + self.entries.count * 18 }
 
     /// Appends the one canonical form: the count, then node (8 bytes, big-endian) and counter (varint) of each entry.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         buffer.writeVarint(UInt64(self.entries.count))
         for entry in self.entries {
             buffer.writeInteger(entry.node.rawValue)
@@ -177,7 +177,7 @@ extension VersionVector {
     /// Reads what `encode` wrote and leaves the rest of `buffer` unread.
     ///
     /// Refuses every other form: unsorted or repeated nodes, a counter of zero, more than `countMax` entries.
-    package init(decoding buffer: inout ByteReader, countMax: Int = Self.actorsMax) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader, countMax: Int = Self.actorsMax) throws(DecodeError) {
         let count = try Self.readCount(from: &buffer, countMax: countMax)
         var entries: [Dot] = []
         entries.reserveCapacity(count)

@@ -1,55 +1,54 @@
-package import GyreBase
+public import GyreBase
 
 /// The position of a write in the order of all writes to a strict key (docs/internals/strict-keys.md).
-@usableFromInline
-package struct WriteBallot: Hashable, Comparable, Sendable {
+public struct WriteBallot: Hashable, Comparable, Sendable {
     /// Lower than every ballot that a node issues. It stands for a record without a ballot.
-    package static let zero = WriteBallot(number: 0, proposer: 0)
+    public static let zero = WriteBallot(number: 0, proposer: 0)
 
     /// The value of the proposer's ballot counter when it issued the ballot.
-    @usableFromInline package let number: UInt64
+    public let number: UInt64
     /// Identifies one incarnation of one node. The lowest bit is set in the second ballot of a lock.
-    @usableFromInline package let proposer: UInt64
+    public let proposer: UInt64
 
-    package init(number: UInt64, proposer: UInt64) {
+    public init(number: UInt64, proposer: UInt64) {
         self.number = number
         self.proposer = proposer
     }
 
     /// The first of a lock's two ballots, which the owners promised when they granted the lock.
-    package var first: WriteBallot { WriteBallot(number: self.number, proposer: self.proposer & ~1) }
+    public var first: WriteBallot { WriteBallot(number: self.number, proposer: self.proposer & ~1) }
 
     /// The ballot of the write under a lock. No other ballot lies between it and `first`.
-    package var second: WriteBallot { WriteBallot(number: self.number, proposer: self.proposer | 1) }
+    public var second: WriteBallot { WriteBallot(number: self.number, proposer: self.proposer | 1) }
 
     /// Orders by number, then by proposer.
     @inlinable
-    package static func < (a: Self, b: Self) -> Bool {
+    public static func < (a: Self, b: Self) -> Bool {
         a.number == b.number ? a.proposer < b.proposer : a.number < b.number
     }
 
     /// Appends the number and the proposer, 8 bytes each.
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         writer.writeInteger(self.number)
         writer.writeInteger(self.proposer)
     }
 
     /// Reads what `encode` wrote.
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         self.number = try reader.readFixed()
         self.proposer = try reader.readFixed()
     }
 }
 
 /// The ballot under which a put is written.
-package struct WriteProposal: Hashable, Sendable {
+public struct WriteProposal: Hashable, Sendable {
     /// The cluster in which the ballot was issued.
-    package let cluster: ClusterID
-    package let ballot: WriteBallot
+    public let cluster: ClusterID
+    public let ballot: WriteBallot
     /// Whether the put is a plain `SET`, which is written without first asking the owners to promise its ballot.
-    package let isPlainSet: Bool
+    public let isPlainSet: Bool
 
-    package init(cluster: ClusterID, ballot: WriteBallot, isPlainSet: Bool) {
+    public init(cluster: ClusterID, ballot: WriteBallot, isPlainSet: Bool) {
         self.cluster = cluster
         self.ballot = ballot
         self.isPlainSet = isPlainSet
@@ -58,5 +57,5 @@ package struct WriteProposal: Hashable, Sendable {
 
 extension VersionMetadata {
     /// Whether a put with this metadata stores a string that does not depend on the previous value.
-    package var isOfPlainValue: Bool { self.isEmpty || !self.hasControls && Collection.Kind(self) == nil }
+    public var isOfPlainValue: Bool { self.isEmpty || !self.hasControls && Collection.Kind(self) == nil }
 }

@@ -1,11 +1,11 @@
-package import GyreBase
-package import GyreMessages
+public import GyreBase
+public import GyreMessages
 
 // The text forms that the command line, HTTP and the Redis protocol have in common.
 
 extension TimeSpan {
     /// Describes the accepted forms, for error messages.
-    package static let parsedForms = "a positive duration of at most 100 years, such as 30 (seconds), 1500ms or 7d"
+    public static let parsedForms = "a positive duration of at most 100 years, such as 30 (seconds), 1500ms or 7d"
 
     private static let textBytesMax = 128
 
@@ -18,7 +18,7 @@ extension TimeSpan {
 
     /// Parses a duration such as `500ms`, `1.5s`, `1h30m` or `2 weeks`. A number without a unit means seconds.
     /// Returns nil for any other text, for zero and for more than a hundred years.
-    package init?(parsing text: String) {
+    public init?(parsing text: String) {
         func isDigit(_ character: Character) -> Bool { character.isASCII && (character.isNumber || character == ".") }
         guard text.utf8.count <= Self.textBytesMax else { return nil }
         var rest = Substring(text.allSatisfy(isDigit) ? text + "s" : text)
@@ -39,15 +39,15 @@ extension TimeSpan {
     }
 
     /// The duration as a TTL: whole milliseconds, and at least 1.
-    package var timeToLiveMilliseconds: UInt64 { UInt64(Swift.max(1, self.wholeMilliseconds)) }
+    public var timeToLiveMilliseconds: UInt64 { UInt64(Swift.max(1, self.wholeMilliseconds)) }
 }
 
 extension QuorumSize {
     /// Describes the accepted forms, for error messages.
-    package static let parsedForms = "a number from 1 to N, 'one', 'quorum', 'all' or 'default'"
+    public static let parsedForms = "a number from 1 to N, 'one', 'quorum', 'all' or 'default'"
 
     /// Parses the value of R, W, PR or PW. A number is not checked against N, which only the node knows.
-    package init?(parsing text: String) {
+    public init?(parsing text: String) {
         switch text {
         case "default": self = .standard
         case "one": self = .one

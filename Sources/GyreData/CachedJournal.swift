@@ -1,13 +1,13 @@
-package import GyreCausality
+public import GyreCausality
 import NIOCore
 
 /// The value of a key, decoded from the part of its journal that has been read so far.
-package enum CachedJournal: Sendable {
+public enum CachedJournal: Sendable {
     case collection(CollectionJournal)
     case string(StringJournal)
 
     /// Reads a whole journal. Returns nil for any other version.
-    package init?(_ version: Version) {
+    public init?(_ version: Version) {
         if version.collectionKind == nil {
             guard let journal = StringJournal(version) else { return nil }
             self = .string(journal)

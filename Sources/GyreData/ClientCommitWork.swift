@@ -1,11 +1,11 @@
 import GyreBase
-package import GyreCausality
-package import GyreMessages
+public import GyreCausality
+public import GyreMessages
 import NIOCore
 
 extension Executor {
     /// Runs a client's commit. The reply is `stored`, `exists` for a conflict, or another failure.
-    package func commit(_ commit: ClientCommit, then: @escaping (ClientResponse) -> Void) {
+    public func commit(_ commit: ClientCommit, then: @escaping (ClientResponse) -> Void) {
         if let failure = ClientCommitWork.objection(to: commit) {
             return then(.failed(failure))
         }
@@ -90,7 +90,7 @@ private final class ClientCommitWork: Work {
 extension VersionMetadata {
     /// The reason why a user's value cannot be stored with this metadata, or nil if it can. Nodes would otherwise
     /// interpret the value as an internal encoding.
-    package var objectionToUserValue: Failure? {
+    public var objectionToUserValue: Failure? {
         if Collection.Kind(self) != nil {
             return .badRequest("the content type '\(String(buffer: self.contentType))' is reserved for collections")
         }

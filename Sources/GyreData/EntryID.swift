@@ -1,57 +1,57 @@
 import GyreBase
-package import NIOCore
+public import NIOCore
 
 /// The ID of a stream entry: a timestamp and a sequence number.
-package struct EntryID: Comparable, Hashable, Sendable {
+public struct EntryID: Comparable, Hashable, Sendable {
     /// The lowest ID, which no entry can have.
-    package static let zero = EntryID(milliseconds: 0, sequence: 0)
-    package static let max = EntryID(milliseconds: .max, sequence: .max)
+    public static let zero = EntryID(milliseconds: 0, sequence: 0)
+    public static let max = EntryID(milliseconds: .max, sequence: .max)
 
     /// The timestamp, in milliseconds since 1970.
-    package let milliseconds: UInt64
+    public let milliseconds: UInt64
     /// Distinguishes entries with the same timestamp.
-    package let sequence: UInt64
+    public let sequence: UInt64
 
-    package init(milliseconds: UInt64, sequence: UInt64) {
+    public init(milliseconds: UInt64, sequence: UInt64) {
         (self.milliseconds, self.sequence) = (milliseconds, sequence)
     }
 
     /// Decodes the ID from the key of a stream member.
-    package init(key: ByteBuffer) {
+    public init(key: ByteBuffer) {
         self.init(
             milliseconds: key.getInteger(at: key.readerIndex) ?? 0,
             sequence: key.getInteger(at: key.readerIndex + 8) ?? 0)
     }
 
     /// The member key of the entry. Keys sort in the same order as IDs.
-    package var key: ByteBuffer {
+    public var key: ByteBuffer {
         var key = ByteBuffer(integer: self.milliseconds)
         key.writeInteger(self.sequence)
         return key
     }
 
     /// The next higher ID, or nil for `max`.
-    package var next: EntryID? {
+    public var next: EntryID? {
         guard self != .max else { return nil }
         return EntryID(milliseconds: self.milliseconds + (self.sequence == .max ? 1 : 0), sequence: self.sequence &+ 1)
     }
 
     /// The next lower ID, or nil for `zero`.
-    package var previous: EntryID? {
+    public var previous: EntryID? {
         guard self != .zero else { return nil }
         return EntryID(milliseconds: self.milliseconds - (self.sequence == 0 ? 1 : 0), sequence: self.sequence &- 1)
     }
 
     /// The form that clients use, such as `1526919030474-55`.
-    package var text: String { "\(self.milliseconds)-\(self.sequence)" }
+    public var text: String { "\(self.milliseconds)-\(self.sequence)" }
 
-    package static func < (a: EntryID, b: EntryID) -> Bool {
+    public static func < (a: EntryID, b: EntryID) -> Bool {
         (a.milliseconds, a.sequence) < (b.milliseconds, b.sequence)
     }
 }
 
 /// Decodes the value of a stream member into the entry's field names and values, which alternate.
-package func entryFields(_ value: ByteBuffer) -> [ByteBuffer] {
+public func entryFields(_ value: ByteBuffer) -> [ByteBuffer] {
     var reader = ByteReader(value)
     var fields: [ByteBuffer] = []
     while reader.readableBytes > 0, let field = try? reader.readCounted(bytesMax: value.readableBytes) {

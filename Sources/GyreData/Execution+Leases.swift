@@ -16,7 +16,7 @@ extension Execution {
     }
 
     /// Runs a task of paused work on another thread, and renews the locks until the work resumes.
-    package func resume<Value: Sendable>(
+    public func resume<Value: Sendable>(
         afterBackgroundTask task: @escaping @Sendable () -> Value, keep: @escaping (Value) -> Void
     ) {
         self.keepLocksWhilePaused()

@@ -21,7 +21,7 @@ extension Execution {
 
     /// Reads the segments in `transaction.missing` and resumes the paused work. If the read fails, the commands that
     /// need the segments reply with that failure.
-    package func readSegments() {
+    public func readSegments() {
         self.read(segments: self.transaction.missing.takeAll()) { result in
             switch result {
             case .success(let keys): for key in keys { self.transaction.add(key) }

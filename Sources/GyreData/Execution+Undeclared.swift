@@ -1,6 +1,6 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import GyreMessages
+public import GyreMessages
 
 /// Handles keys that a `Work` uses without having declared them. They are read without locks, and are locked and
 /// checked for changes before the commit.
@@ -22,11 +22,11 @@ extension Execution {
     private static let stalledReadTimeout = TimeSpan.milliseconds(500)
 
     /// Whether the execution locks its keys, so that other work may be waiting for it to end.
-    package var holdsLocks: Bool { self.way != .unlocked }
+    public var holdsLocks: Bool { self.way != .unlocked }
 
     /// Reads undeclared keys for paused work. After a failure the work must call `abandon`, which may restart the
     /// execution.
-    package func read(_ names: [ObjectName], then: @escaping (Result<[KeyState], Failure>) -> Void) {
+    public func read(_ names: [ObjectName], then: @escaping (Result<[KeyState], Failure>) -> Void) {
         func interrupt(_ reason: Interruption) {
             self.interruption = reason
             then(.failure(.conflict))
@@ -76,14 +76,14 @@ extension Execution {
     ///
     /// A transaction compares every undeclared key under its lock, even before it is abandoned, so a wrong assumption
     /// only makes the work run again. Only the first attempt may make the assumption.
-    package var mayAssumeAbsentKeys: Bool {
+    public var mayAssumeAbsentKeys: Bool {
         guard case .atomic = self.way else { return false }
         return self.extensions == 0 && self.attempts == 0
     }
 
     /// Adds the keys that paused work has assumed to be absent to the undeclared keys. Call this before the work
     /// resumes or abandons the execution. After a failure, the work must abandon the execution.
-    package func addUndeclared(assumedAbsent keys: [KeyState]) -> Failure? {
+    public func addUndeclared(assumedAbsent keys: [KeyState]) -> Failure? {
         precondition(keys.isEmpty || self.mayAssumeAbsentKeys, "an assumption about a key would not be validated")
         self.undeclared += keys.map(\.name)
         let count = self.names.count + self.undeclared.count

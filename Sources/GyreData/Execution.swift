@@ -5,7 +5,7 @@ import NIOCore
 
 /// One transaction in the executor. Nothing is written until all its jobs have run, so an earlier failure has no
 /// effect.
-package final class Execution {
+public final class Execution {
     /// How the keys are locked and written.
     enum Way: Equatable {
         /// The keys are only read, without locks.
@@ -34,7 +34,7 @@ package final class Execution {
     private static let turnMost = TimeSpan.milliseconds(100)
 
     /// The keys, with the changes that the work has made so far.
-    package var transaction: Transaction
+    public var transaction: Transaction
     let executor: Executor
     /// The declared keys, in the global lock order. `undeclared` has the keys that paused work has requested.
     private(set) var names: [ObjectName]
@@ -199,14 +199,14 @@ package final class Execution {
     }
 
     /// Restarts all work with `Transaction.allowsUndo` set, because paused work needs to undo a command.
-    package func beginAgainAllowingUndo() {
+    public func beginAgainAllowingUndo() {
         precondition(!self.allowsUndo, "work that can undo its command has not done so")
         self.allowsUndo = true
         self.beginAgain()
     }
 
     /// Restarts all work, because paused work was stopped after it had changed the transaction.
-    package func beginAgainAfterInterruption() {
+    public func beginAgainAfterInterruption() {
         invariant(self.mode.contains(.exclusive), "work that is interrupted cannot begin again")
         self.interruption = nil
         self.beginAgain()
@@ -376,7 +376,7 @@ package final class Execution {
     }
 
     /// Runs the work, or continues it after a pause.
-    package func resume() {
+    public func resume() {
         self.transaction.isShared = self.jobs.count > 1
         while self.applied < self.jobs.count {
             let additions = self.transaction.additions
@@ -420,7 +420,7 @@ package final class Execution {
     }
 
     /// Ends the execution without a write.
-    package func abandon() {
+    public func abandon() {
         invariant(self.mode.contains(.exclusive), "work that is abandoned cannot begin again")
         switch self.interruption.take() {
         case .again: self.retry()

@@ -1,9 +1,9 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import GyreMessages
+public import GyreMessages
 
 /// The moment at which reads of several keys without locks began.
-package struct ReadStart {
+public struct ReadStart {
     fileprivate let instant: Instant
     fileprivate let collectionRounds: UInt64
 }
@@ -11,13 +11,13 @@ package struct ReadStart {
 /// Checks that reads of several keys without locks form a consistent snapshot (docs/internals/transactions.md).
 extension Executor {
     /// Returns the starting point to pass to `confirm`. Call this before the first of the reads.
-    package func beginReads() -> ReadStart {
+    public func beginReads() -> ReadStart {
         ReadStart(instant: self.store.instant, collectionRounds: self.collectionRounds)
     }
 
     /// Notes that a garbage collection round is about to remove tombstones. Every member is notified before any
     /// tombstone is removed.
-    package func onCollecting() { self.collectionRounds += 1 }
+    public func onCollecting() { self.collectionRounds += 1 }
 
     /// Checks whether the reads form a consistent snapshot. If not, the keys must be read again under locks.
     ///
@@ -26,7 +26,7 @@ extension Executor {
     ///   - seen: The versions that were read. Only those of strict keys are needed.
     ///   - lastReadAlone: A key whose read began after all other reads had ended. It is not read again, because the
     ///     other keys are read both before and after it.
-    package func confirm(
+    public func confirm(
         _ names: [ObjectName], seen: [ObjectName: KeyVersion], since start: ReadStart, lastReadAlone: ObjectName? = nil,
         then: @escaping (Bool) -> Void
     ) {

@@ -1,9 +1,9 @@
-package import GyreBase
-package import GyreCausality
-package import GyreMessages
+public import GyreBase
+public import GyreCausality
+public import GyreMessages
 
 /// Commands that run as one transaction.
-package protocol Work: AnyObject {
+public protocol Work: AnyObject {
     /// Runs the commands on the keys that were read. After a pause, it is called again to continue.
     func apply(to transaction: inout Transaction) -> Progress
     /// Discards all results so far. Called if the `Execution` restarts before its first write, as after a lost lock.
@@ -19,15 +19,15 @@ package protocol Work: AnyObject {
 
 extension Work {
     /// By default, work has no state to discard.
-    package func restart() {}
+    public func restart() {}
     /// Most work is one command or one transaction of a client.
-    package var isJoined: Bool { false }
+    public var isJoined: Bool { false }
     /// By default, the execution reserves memory for all that the work writes.
-    package var requestBytes: Int { 0 }
+    public var requestBytes: Int { 0 }
 }
 
 /// The result of one call to `Work.apply`.
-package enum Progress {
+public enum Progress {
     /// The work has finished, and its changes must be written.
     case done
     /// The work has given up, and nothing is written. The `Work` object itself records the reason.
@@ -39,7 +39,7 @@ package enum Progress {
 }
 
 /// Why a transaction failed or has an unknown outcome.
-package enum ExecutionError: Error, Hashable, Sendable {
+public enum ExecutionError: Error, Hashable, Sendable {
     /// A read, a lock or the first write has failed.
     case failed(Failure)
     /// The new value of a key cannot be written.
@@ -60,7 +60,7 @@ package enum ExecutionError: Error, Hashable, Sendable {
     case abandoned
 
     /// Whether a write may yet take effect.
-    package var isUncertain: Bool {
+    public var isUncertain: Bool {
         switch self {
         case .failed(.unknown), .failed(.timeout), .partial: true
         case .failed, .key, .notRun, .lockLost, .busy, .tooLarge, .notAtomic, .abandoned: false
@@ -69,7 +69,7 @@ package enum ExecutionError: Error, Hashable, Sendable {
 
     /// Whether one of several joined commands may have caused this error, so that the others could succeed if run
     /// separately. `span` is how long the failed execution took.
-    package func mayBeCausedByOneCommand(after span: TimeSpan) -> Bool {
+    public func mayBeCausedByOneCommand(after span: TimeSpan) -> Bool {
         switch self {
         case .failed(.unavailable), .failed(.clocksDisagree): span < Execution.slowFailure
         case .abandoned, .tooLarge, .notAtomic, .key, .failed(.tooLarge), .failed(.diskFull): true
@@ -81,7 +81,7 @@ package enum ExecutionError: Error, Hashable, Sendable {
     }
 
     /// Combines the errors of related writes. The result reports "no effect" only if that is true of every write.
-    package static func ofWrites(_ errors: [ExecutionError], hasWritten: Bool) -> ExecutionError? {
+    public static func ofWrites(_ errors: [ExecutionError], hasWritten: Bool) -> ExecutionError? {
         errors.first.map { first in hasWritten ? .partial(first) : errors.first(where: \.isUncertain) ?? first }
     }
 }
@@ -92,24 +92,24 @@ package enum ExecutionError: Error, Hashable, Sendable {
 /// Commands that arrive while their key is busy are queued and then applied together, in order. They share one read and
 /// one write, however many clients use the key. Transactions that share a key are joined in the same way. Work runs to
 /// completion even if its client has disconnected.
-package final class Executor {
+public final class Executor {
     /// How work uses its keys.
-    package struct Mode: OptionSet, Sendable {
-        package let rawValue: UInt8
-        package init(rawValue: UInt8) { self.rawValue = rawValue }
+    public struct Mode: OptionSet, Sendable {
+        public let rawValue: UInt8
+        public init(rawValue: UInt8) { self.rawValue = rawValue }
 
         /// A write of one key.
-        package static let plain: Mode = []
+        public static let plain: Mode = []
 
         /// The work changes nothing. It runs without locks, and again under locks if it may have seen only part of
         /// another transaction's writes.
-        package static let readOnly = Mode(rawValue: 1)
+        public static let readOnly = Mode(rawValue: 1)
         /// The work does not read values.
-        package static let headOnly = Mode(rawValue: 2)
+        public static let headOnly = Mode(rawValue: 2)
         /// The work may pause or be abandoned, and can be restarted.
-        package static let exclusive = Mode(rawValue: 4)
+        public static let exclusive = Mode(rawValue: 4)
         /// The work fails if its keys cannot be written atomically.
-        package static let atomic = Mode(rawValue: 8)
+        public static let atomic = Mode(rawValue: 8)
         /// The work shares its transaction with no other work.
         static let alone = Mode(rawValue: 16)
         /// The work bypasses the `AdmissionWindow`, because an admitted transaction or another region may be waiting
@@ -152,7 +152,7 @@ package final class Executor {
     }
 
     /// The maximum number of keys that are locked individually. Each lease is a separate operation of the node.
-    package static let leasesMax = 8_192
+    public static let leasesMax = 8_192
     /// Transactions are joined up to this total number of keys.
     static let joinedMax = 1_024
     /// The maximum number of commands that wait for one key.
@@ -171,13 +171,13 @@ package final class Executor {
     let segments: SegmentStore
     private lazy var sweep = SegmentSweep(self)
     /// When lists are sealed into segments. The simulator lowers the thresholds.
-    package var sealingRule = SealingRule()
+    public var sealingRule = SealingRule()
     /// Whether transactions collect keyspace notifications.
-    package var wantsEvents = false
+    public var wantsEvents = false
     /// Called for each commit, before its work is finished.
-    package var onCommit: (borrowing Transaction) -> Void = { _ in }
+    public var onCommit: (borrowing Transaction) -> Void = { _ in }
     /// Called for each hash with expiring fields that was read or written, before the work is finished.
-    package var onExpiringFields: ((KeyState) -> Void)? {
+    public var onExpiringFields: ((KeyState) -> Void)? {
         get { self.cache.onExpiringFields }
         set { self.cache.onExpiringFields = newValue }
     }
@@ -200,26 +200,26 @@ package final class Executor {
     private let slowOwnerWindow = AdmissionWindow()
 
     /// `client` identifies this process among the clients of all nodes.
-    package init(_ store: any Store, memory: any Memory, timeouts: Timeouts, client: UInt64) {
+    public init(_ store: any Store, memory: any Memory, timeouts: Timeouts, client: UInt64) {
         (self.store, self.memory, self.client, self.random) = (store, memory, client, SeededRandom(seed: client))
         self.cache = CollectionCache(store, memory, timeouts)
         self.segments = SegmentStore(store, memory, timeout: timeouts.locked)
     }
 
     /// Returns a new ID for a lock or a write.
-    package func nextID() -> RequestID {
+    public func nextID() -> RequestID {
         self.sequence += 1
         return RequestID(client: self.client, sequence: self.sequence)
     }
 
     /// Whether the executor issued this write ID. Its writes are reported through `onCommit`.
-    package func owns(_ id: RequestID) -> Bool { id.client == self.client && id.sequence > Self.firstSequence }
+    public func owns(_ id: RequestID) -> Bool { id.client == self.client && id.sequence > Self.firstSequence }
 
     /// Whether a transaction of several keys is partly written.
-    package var isAmidCommit: Bool { self.renewing.values.contains(where: \.isCommitting) }
+    public var isAmidCommit: Bool { self.renewing.values.contains(where: \.isCommitting) }
 
     /// Runs `work` on the keys in `names`, which may contain duplicates.
-    package func run(_ work: any Work, on names: [ObjectName], _ mode: Mode) {
+    public func run(_ work: any Work, on names: [ObjectName], _ mode: Mode) {
         let job = Job(work: work, names: names.sortedDistinct, mode: mode)
         guard !mode.contains(.readOnly) else { return Execution(self, job.names, mode, jobs: [job]).begin() }
         guard let window = self.admissionWindow(for: job.names, mode) else { return self.enqueue(job) }
@@ -301,19 +301,19 @@ package final class Executor {
     }
 
     /// Whether these keys can be written in one atomic transaction. A negative answer is counted in the metrics.
-    package func isTransaction(_ names: [ObjectName]) -> Bool {
+    public func isTransaction(_ names: [ObjectName]) -> Bool {
         guard !self.store.commitsAtomically(names) else { return true }
         self.store.countNotAtomic()
         return false
     }
 
     /// Reads one key without a lock.
-    package func read(_ name: ObjectName, headOnly: Bool, then: @escaping (Result<KeyState, Failure>) -> Void) {
+    public func read(_ name: ObjectName, headOnly: Bool, then: @escaping (Result<KeyState, Failure>) -> Void) {
         self.cache.read(GetRequest(name: name, headOnly: headOnly), then: then)
     }
 
     /// Renews locks and runs periodic cleanup. Call this on every tick of the node.
-    package func onTick() {
+    public func onTick() {
         let now = self.store.instant
         self.cache.sweep(at: now)
         self.segments.forgetIdle(at: now)

@@ -2,9 +2,9 @@ import GyreBase
 import GyreMessages
 
 /// Runs the parts of one job concurrently, and limits the concurrency to protect the node and its memory.
-package final class Fanout {
+public final class Fanout {
     /// Starts a part, which must call `Fanout.end` exactly once.
-    package typealias Start = (_ part: Int, Fanout) -> Void
+    public typealias Start = (_ part: Int, Fanout) -> Void
 
     private static let partsMax = 128
     /// The limit on the estimated size of the values in flight.
@@ -29,7 +29,7 @@ package final class Fanout {
 
     /// Starts `count` parts in order, and calls `finish` when all started parts have ended. With a `store`, a long job
     /// yields to other clients, which is necessary if parts can end synchronously.
-    package static func run(
+    public static func run(
         _ count: Int, bringingValues: Bool = false, on store: (any Store)? = nil, start: @escaping Start,
         finish: @escaping () -> Void
     ) {
@@ -39,10 +39,10 @@ package final class Fanout {
     }
 
     /// Starts no further parts.
-    package func stop() { self.count = self.next }
+    public func stop() { self.count = self.next }
 
     /// Reports that a part has ended. `bytes` is the size of the value that it returned.
-    package func end(bytes: Int = 0) {
+    public func end(bytes: Int = 0) {
         invariant(self.running > 0, "a part has ended twice")
         self.running -= 1
         self.pace?.note(bytes)

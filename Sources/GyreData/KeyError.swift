@@ -1,5 +1,5 @@
 /// Why an operation on a key failed. Each protocol has its own messages for these errors.
-package enum KeyError: Error, Hashable, Sendable {
+public enum KeyError: Error, Hashable, Sendable {
     /// The key holds another type.
     case wrongType
     /// The value is not a 64-bit integer.

@@ -1,14 +1,14 @@
-package import GyreCausality
+public import GyreCausality
 
 /// The keyspace notifications of writes that are not Redis commands.
 extension KeyEvent {
     /// The event name for any change to a counter.
-    package static let incrementEvent = "incrby"
+    public static let incrementEvent = "incrby"
 }
 
 extension Collection.Kind {
     /// The event name for any change to the members that is not made by a Redis command.
-    package var changeEvent: String {
+    public var changeEvent: String {
         switch self {
         case .set: "sadd"
         case .hash: "hset"
@@ -21,7 +21,7 @@ extension Collection.Kind {
 
 extension KeyEvent.Class {
     /// The event class for a type of collection.
-    package init(_ kind: Collection.Kind) {
+    public init(_ kind: Collection.Kind) {
         switch kind {
         case .set: self = .set
         case .hash: self = .hash

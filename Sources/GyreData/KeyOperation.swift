@@ -1,12 +1,12 @@
-package import GyreBase
-package import GyreCausality
-package import GyreMessages
+public import GyreBase
+public import GyreCausality
+public import GyreMessages
 import NIOCore
 
 /// Validates and applies a `KeyOperation`. HTTP, the command line and the Swift client share these rules.
 extension KeyOperation {
     /// The reason why the operation is invalid regardless of the key's value, or nil if it is valid.
-    package var objection: Failure? {
+    public var objection: Failure? {
         guard case .change(let change) = self else { return nil }
         guard change.edits.count <= CollectionChange.editsMax else {
             return .tooLarge(limit: UInt64(Collection.bytesMax))
@@ -22,7 +22,7 @@ extension KeyOperation {
 
     /// Changes `key`, judging expiries by the time at which it was read. After a failure the key is unchanged.
     /// - Returns: the outcome, with the context that was read. See `KeyOutcome.written`.
-    package func apply(
+    public func apply(
         to key: inout KeyState, random: inout SeededRandom, rights: SealingRights? = nil,
         rule: SealingRule = SealingRule()
     ) throws(Failure) -> KeyOutcome {
@@ -130,7 +130,7 @@ extension CollectionChange {
 
 extension KeyOutcome {
     /// Returns this outcome with its context replaced by `context`, the key's context after the write.
-    package func written(_ context: VersionVector) -> KeyOutcome {
+    public func written(_ context: VersionVector) -> KeyOutcome {
         guard case .changed(_, let members) = self else { return self }
         return .changed(context: context, members: members)
     }
@@ -138,7 +138,7 @@ extension KeyOutcome {
 
 extension KeyState {
     /// Returns the collection of any type, or an empty collection of `kind` if the key does not exist.
-    package mutating func anyCollection(else kind: Collection.Kind) throws(Failure) -> Collection {
+    public mutating func anyCollection(else kind: Collection.Kind) throws(Failure) -> Collection {
         guard self.kind != nil || !self.exists else {
             throw .badRequest("the value is not a set, hash, sorted set or list")
         }
@@ -148,7 +148,7 @@ extension KeyState {
 
 extension MemberListing {
     /// Lists the members that are visible at `now`, in milliseconds since 1970.
-    package init(_ collection: Collection, at now: UInt64) {
+    public init(_ collection: Collection, at now: UInt64) {
         var members: [Member] = []
         let count = collection.shownCount(at: now)
         let isList = collection.kind == .list
@@ -165,7 +165,7 @@ extension MemberListing {
 
 extension Failure {
     /// Converts a `KeyError` to the failure that clients of every protocol except Redis receive.
-    package init(_ error: KeyError) {
+    public init(_ error: KeyError) {
         self =
             switch error {
             case .wrongType: .badRequest("the key holds a value of a different type")

@@ -1,13 +1,13 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import GyreMessages
+public import GyreMessages
 import NIOCore
 
 extension Executor {
     /// Runs an operation of HTTP or the native protocol. The reply is `operated` or a failure.
     ///
     /// The operation has quorums of its own, so it shares its read and its write with no other work.
-    package func perform(
+    public func perform(
         _ request: KeyOperationRequest, timeout: TimeSpan, trace: TraceContext? = nil,
         then: @escaping (ClientResponse) -> Void
     ) {

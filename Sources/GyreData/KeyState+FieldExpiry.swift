@@ -6,8 +6,8 @@ extension KeyState {
     var hasExpiringFields: Bool { self.kind == .hash && self.members?.hasExpiringMembers ?? false }
 
     /// When the next field expires, in milliseconds since 1970. This scans all fields.
-    package var nextFieldExpiry: UInt64? { self.members?.nextExpiry(after: self.now) }
+    public var nextFieldExpiry: UInt64? { self.members?.nextExpiry(after: self.now) }
 
     /// Whether a command has changed the key since it was read.
-    package var isModified: Bool { self.isChanged }
+    public var isModified: Bool { self.isChanged }
 }

@@ -4,7 +4,7 @@ import GyreMessages
 import NIOCore
 
 /// Why a command on a large collection was refused (docs/internals/collections.md#large-collections).
-package enum LargeCollectionError: Hashable, Sendable, CustomStringConvertible {
+public enum LargeCollectionError: Hashable, Sendable, CustomStringConvertible {
     /// The collection would exceed the size limit of a strict bucket.
     case full
     /// The bucket does not currently allow large collections, or the write is not made under the key's lock.
@@ -15,7 +15,7 @@ package enum LargeCollectionError: Hashable, Sendable, CustomStringConvertible {
     case notCached
 
     /// The error message for all protocols, which says what failed and what to do.
-    package var description: String {
+    public var description: String {
         switch self {
         case .full:
             "the collection would exceed the limit of \(CollectionLimits.large.bytesMax >> 20) MiB; remove members, "
@@ -36,10 +36,10 @@ package enum LargeCollectionError: Hashable, Sendable, CustomStringConvertible {
 /// The size limits of collections, and the writes of large ones.
 extension KeyState {
     /// The maximum size to which commands may grow the collection.
-    package var collectionBytesMax: Int { self.limits.bytesMax(of: self.kind) }
+    public var collectionBytesMax: Int { self.limits.bytesMax(of: self.kind) }
 
     /// The error for a collection that would exceed its limit.
-    package var sizeError: KeyError {
+    public var sizeError: KeyError {
         if self.limits.allowsLarge, self.kind != .list { return .largeCollection(.full) }
         return self.wasLarge ? .largeCollection(.notStrict) : .collectionTooLarge
     }

@@ -1,6 +1,6 @@
 import GyreBase
 import GyreCausality
-package import GyreMessages
+public import GyreMessages
 import NIOCore
 
 /// The arguments of `KeyState.request` that the node determines. They can be used on a background thread.
@@ -54,7 +54,7 @@ extension KeyState {
     }
     /// Whether blocked clients must be woken: a list, sorted set or stream was created, or a stream was changed or
     /// deleted.
-    package var isFilled: Bool {
+    public var isFilled: Bool {
         if self.concernsReaders || self.removedAt > 0 && self.stored?.version.collectionKind == .stream { return true }
         return self.gainedAt > 0 && (self.stamp == nil || self.isReplaced)
             && (self.kind == .stream || self.kind?.isQueue ?? false)
@@ -65,7 +65,7 @@ extension KeyState {
     /// If `mayAppend` is false, a journal is rewritten in full. Set `byRules` only within a node, and only for
     /// a key that follows the merge rules. A full rewrite above `wholeBytesMax` throws `deferred`. Expired hash fields are
     /// removed only if they have also expired by `removalTime`.
-    package func request(
+    public func request(
         _ id: RequestID, writes: QuorumSize = .standard, primaryWrites: QuorumSize = .standard, mayAppend: Bool = false,
         byRules: Bool = false, wholeBytesMax: Int = .max, removalTime: UInt64 = .max, isLinked: Bool = false
     ) throws(KeyError) -> ClientRequest? {

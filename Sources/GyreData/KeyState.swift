@@ -1,13 +1,13 @@
-package import GyreBase
-package import GyreCausality
-package import GyreMessages
-package import NIOCore
+public import GyreBase
+public import GyreCausality
+public import GyreMessages
+public import NIOCore
 
 /// One key as it was read, together with the changes made since. It checks types, overflows and sizes, and builds the
 /// write, for every protocol.
 ///
 /// The changes of several consecutive commands result in a single write.
-package struct KeyState: Sendable {
+public struct KeyState: Sendable {
     enum Edit {
         case none
         /// Only the expiry was changed.
@@ -51,26 +51,26 @@ package struct KeyState: Sendable {
     }
 
     /// The longest string.
-    package static let valueBytesMax = StringJournal.bytesMax
+    public static let valueBytesMax = StringJournal.bytesMax
 
-    package let name: ObjectName
+    public let name: ObjectName
     /// The time at which the key was read, in milliseconds since 1970.
-    package private(set) var now: UInt64
+    public private(set) var now: UInt64
     /// The causal context that was read, which the write supersedes.
-    package let context: VersionVector
+    public let context: VersionVector
     /// The type of the collection, or nil for a string or a missing key.
-    package private(set) var kind: Collection.Kind?
+    public private(set) var kind: Collection.Kind?
     /// When the key expires, in milliseconds since 1970; nil for never.
-    package private(set) var expiry: UInt64?
+    public private(set) var expiry: UInt64?
     /// Whether the stored collection has no visible members, in which case the key does not exist. Either all its
     /// fields have expired, or concurrent writes have together removed all members.
-    package private(set) var isHollow = false
+    public private(set) var isHollow = false
     /// Whether a command has asked for `hashOrder`.
     private(set) var isScanned = false
     /// The lock under which the key was read.
-    package var lock: RequestID?
+    public var lock: RequestID?
     /// The size limits for collections in the key's bucket.
-    package var limits = CollectionLimits.ordinary
+    public var limits = CollectionLimits.ordinary
     /// The default TTL of the key's bucket in milliseconds. It applies when a value is created or replaced.
     var defaultTTL: UInt64?
 
@@ -125,7 +125,7 @@ package struct KeyState: Sendable {
     ///
     /// A read without a lock passes its start time as `fieldsAt`, which replaces `now` for a hash with expiring fields.
     /// A field that expires later may have received a new TTL since the replicas were read.
-    package init(
+    public init(
         _ response: ClientResponse, _ name: ObjectName, at now: WallTime, fieldsAt: WallTime? = nil,
         isHead: Bool = false,
         journal: (Version) -> CachedJournal? = { $0.isStringJournal ? CachedJournal($0) : nil }
@@ -173,11 +173,11 @@ package struct KeyState: Sendable {
     // MARK: - Reading
 
     /// Whether the key has a value.
-    package var exists: Bool { self.value != nil }
+    public var exists: Bool { self.value != nil }
     /// The remaining TTL in milliseconds, or nil if the key does not expire.
-    package var ttl: UInt64? { self.expiry.map { $0 - min($0, self.now) } }
+    public var ttl: UInt64? { self.expiry.map { $0 - min($0, self.now) } }
     /// The approximate stored size of the value.
-    package var bytes: Int {
+    public var bytes: Int {
         guard let value = self.value else { return 0 }
         return self.members?.bytes ?? self.pages?.count ?? value.readableBytes
     }
@@ -202,31 +202,31 @@ package struct KeyState: Sendable {
     }
 
     /// The dot of the value that was read, or nil if the key did not exist. Every write gives the key a new stamp.
-    package var stamp: Dot? {
+    public var stamp: Dot? {
         self.isHollow || self.stored?.version.metadata.isEnding ?? true ? nil : self.stored?.version.dot
     }
 
     /// The timestamp of the latest write that was read.
-    package var date: HybridTime? { self.stored?.version.time }
+    public var date: HybridTime? { self.stored?.version.time }
 
     /// The `KeyVersion` that identifies what was read.
-    package var version: KeyVersion { KeyVersion(stamp: self.stamp, context: self.context) }
+    public var version: KeyVersion { KeyVersion(stamp: self.stamp, context: self.context) }
 
     /// Whether the key was written since `earlier` was read. Deleted, hidden and uncommitted writes count too.
-    package func isChanged(since earlier: KeyVersion) -> Bool {
+    public func isChanged(since earlier: KeyVersion) -> Bool {
         self.isChanged || self.stamp != earlier.stamp || !earlier.context.descends(from: self.context)
     }
 
     /// Returns the collection of type `kind`, which is empty if the key does not exist. Pass `byName` if members are
     /// not accessed by index or rank.
-    package mutating func collection(_ kind: Collection.Kind, byName: Bool = false) throws(KeyError) -> Collection {
+    public mutating func collection(_ kind: Collection.Kind, byName: Bool = false) throws(KeyError) -> Collection {
         let all = try self.head(kind, byName: byName)
         guard byName || !all.isLong else { throw .longList }
         return all
     }
 
     /// Returns the list. Unlike `collection`, this accepts a long list, so the caller must handle segments.
-    package mutating func list() throws(KeyError) -> Collection { try self.head(.list, byName: false) }
+    public mutating func list() throws(KeyError) -> Collection { try self.head(.list, byName: false) }
 
     private mutating func head(_ kind: Collection.Kind, byName: Bool) throws(KeyError) -> Collection {
         guard self.exists else { return Collection(kind) }
@@ -236,7 +236,7 @@ package struct KeyState: Sendable {
     }
 
     /// Returns the members in scan order, or nil if the collection has not been decoded.
-    package mutating func hashOrder() -> Ranking? {
+    public mutating func hashOrder() -> Ranking? {
         self.isScanned = true
         return self.members?.hashOrder()
     }
@@ -255,19 +255,19 @@ package struct KeyState: Sendable {
     private var keptExpiry: UInt64? { self.exists ? self.expiry : self.defaultExpiry }
 
     /// Stores a string. If `expiry` is nil, the bucket's default TTL applies.
-    package mutating func put(_ value: ByteBuffer, expiry: UInt64? = nil, metadata: VersionMetadata = .none)
+    public mutating func put(_ value: ByteBuffer, expiry: UInt64? = nil, metadata: VersionMetadata = .none)
         throws(KeyError)
     {
         try self.store(value, expiry: expiry ?? self.defaultExpiry, metadata: metadata)
     }
 
     /// Stores a string, and keeps the TTL.
-    package mutating func putKeepingTTL(_ value: ByteBuffer) throws(KeyError) {
+    public mutating func putKeepingTTL(_ value: ByteBuffer) throws(KeyError) {
         try self.store(value, expiry: self.keptExpiry)
     }
 
     /// Stores a string that was computed from the current one, and keeps the TTL.
-    package mutating func update(to value: ByteBuffer) throws(KeyError) {
+    public mutating func update(to value: ByteBuffer) throws(KeyError) {
         try self.assign(value, expiry: self.keptExpiry)
     }
 
@@ -289,7 +289,7 @@ package struct KeyState: Sendable {
     }
 
     /// Stores a HyperLogLog that includes all elements of the current one, and keeps the TTL.
-    package mutating func extend(to all: HyperLogLog) throws(KeyError) {
+    public mutating func extend(to all: HyperLogLog) throws(KeyError) {
         let followsSet = if case .value = self.edit { self.exists } else { false }
         try self.update(to: all.encoded)
         if !followsSet { self.edit = .hyperLogLog }
@@ -297,7 +297,7 @@ package struct KeyState: Sendable {
 
     /// Writes `bytes` into the string at `offset`, padding a shorter string with zeros. Returns the new length.
     @discardableResult
-    package mutating func write(_ bytes: ByteBuffer, at offset: Int64) throws(KeyError) -> Int {
+    public mutating func write(_ bytes: ByteBuffer, at offset: Int64) throws(KeyError) -> Int {
         guard self.kind == nil else { throw .wrongType }
         guard offset <= Self.valueBytesMax - bytes.readableBytes, self.bytes <= Self.valueBytesMax else {
             throw .valueTooLarge(limit: Self.valueBytesMax)
@@ -323,7 +323,7 @@ package struct KeyState: Sendable {
     }
 
     /// Copies the value and the expiry of another key, which must exist.
-    package mutating func put(copyOf other: KeyState) throws(KeyError) {
+    public mutating func put(copyOf other: KeyState) throws(KeyError) {
         var other = other
         guard let kind = other.kind else {
             try self.store(other.value ?? ByteBuffer(), expiry: other.expiry)
@@ -342,7 +342,7 @@ package struct KeyState: Sendable {
 
     /// Adds to a counter and returns the sum. A missing key counts as 0, and the TTL is kept.
     @discardableResult
-    package mutating func increment(by change: Int64) throws(KeyError) -> Int64 {
+    public mutating func increment(by change: Int64) throws(KeyError) -> Int64 {
         let (sum, overflow) = (try self.integer() ?? 0).addingReportingOverflow(change)
         guard !overflow else { throw .overflow }
         if !self.exists { self.edit = .none }
@@ -357,7 +357,7 @@ package struct KeyState: Sendable {
     }
 
     /// Changes the collection of type `kind`. If no member is left, the key is deleted.
-    package mutating func change<Result>(
+    public mutating func change<Result>(
         _ kind: Collection.Kind, byName: Bool = false, _ body: (inout Collection) -> Result
     ) throws(KeyError) -> Result {
         guard !self.exists || self.kind == kind else { throw .wrongType }
@@ -389,14 +389,14 @@ package struct KeyState: Sendable {
     }
 
     /// Sets the expiry of an existing key, or removes it if `expiry` is nil. An expiry in the past deletes the key.
-    package mutating func expire(at expiry: UInt64?) {
+    public mutating func expire(at expiry: UInt64?) {
         if let expiry, self.isPast(expiry) { return self.remove() }
         (self.expiry, self.changedAt, self.hasNewLifetime) = (expiry, self.access, true)
         if case .none = self.edit { self.edit = .expiry }
     }
 
     /// Whether an expiry that a command wants to set has already passed. From then on the key `dependsOnTime`.
-    package mutating func isPast(_ expiry: UInt64) -> Bool {
+    public mutating func isPast(_ expiry: UInt64) -> Bool {
         self.hasJudgedExpiry = true
         return expiry <= self.now
     }
@@ -407,7 +407,7 @@ package struct KeyState: Sendable {
     }
 
     /// Deletes the key, if it exists.
-    package mutating func remove() {
+    public mutating func remove() {
         guard self.exists else { return }
         (self.value, self.expiry, self.kind, self.members) = (nil, nil, nil, nil)
         self.pages = nil
@@ -417,7 +417,7 @@ package struct KeyState: Sendable {
     }
 
     /// Notes that the data removed next may move to another key. That other key must then be written first.
-    package mutating func noteHandOver() { if self.exists { self.handedOverAt = self.access } }
+    public mutating func noteHandOver() { if self.exists { self.handedOverAt = self.access } }
 
     /// Makes a collection without visible members expire, so that it disappears from listings. It is not deleted,
     /// because a delete could not be undone when a wrong clock is corrected.
@@ -448,11 +448,11 @@ package struct KeyState: Sendable {
     }
 
     /// Replaces the list with another representation of the same elements.
-    package mutating func replaceMembers(with list: Collection) { self.members = list }
+    public mutating func replaceMembers(with list: Collection) { self.members = list }
 
     /// Whether the key is a collection above the size limit that has grown. Growth is measured against `bytes`, or
     /// against the stored size if `bytes` is nil.
-    package func isTooLarge(after bytes: Int? = nil) -> Bool {
+    public func isTooLarge(after bytes: Int? = nil) -> Bool {
         guard let kind = self.kind,
             self.bytes > (kind == .stream ? self.limits.streamBytesMax : self.collectionBytesMax)
         else {
@@ -473,7 +473,7 @@ package struct KeyState: Sendable {
 extension Collection {
     /// Adds to a hash field and returns the sum. A missing field counts as 0, and the field's TTL is kept.
     @discardableResult
-    package mutating func increment(_ field: ByteBuffer, by change: Int64, at now: UInt64) throws(KeyError) -> Int64 {
+    public mutating func increment(_ field: ByteBuffer, by change: Int64, at now: UInt64) throws(KeyError) -> Int64 {
         guard let number = self.value(of: field, at: now).map(Counter.number) ?? 0 else { throw .notInteger }
         let (sum, overflow) = number.addingReportingOverflow(change)
         guard !overflow else { throw .overflow }

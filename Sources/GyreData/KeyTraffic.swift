@@ -1,25 +1,25 @@
-package import GyreBase
-package import GyreMessages
-package import NIOCore
+public import GyreBase
+public import GyreMessages
+public import NIOCore
 
 /// A sample of the keys that clients have requested from one node in the last few seconds, over all protocols.
 ///
 /// A request that is not sampled costs one subtraction. The sampling rate adapts to take about the same number of
 /// samples each second, and each sample is weighted by that rate. A lightly loaded node therefore counts exactly.
 /// Samples are aggregated only on request.
-package final class KeyTraffic {
+public final class KeyTraffic {
     /// The estimated traffic of one key.
-    package struct Estimate: Hashable, Sendable {
-        package let bucket: ByteBuffer
-        package let key: ByteBuffer
-        package var reads: UInt64 = 0
-        package var writes: UInt64 = 0
+    public struct Estimate: Hashable, Sendable {
+        public let bucket: ByteBuffer
+        public let key: ByteBuffer
+        public var reads: UInt64 = 0
+        public var writes: UInt64 = 0
         /// The variance of `reads + writes`, or 0 if the counts are exact.
-        package var variance: Double = 0
+        public var variance: Double = 0
     }
 
     /// How long samples are kept.
-    package static let window = TimeSpan.seconds(10)
+    public static let window = TimeSpan.seconds(10)
     private static let samplesPerSecond: UInt64 = 1_000
     /// The sampling rate is halved each time that a second's samples grow by this size. A burst therefore uses at most
     /// a few times this much memory.
@@ -56,7 +56,7 @@ package final class KeyTraffic {
     private var current = Second(began: .start)
     private var past: [Second] = []
 
-    package init(seed: UInt64) {
+    public init(seed: UInt64) {
         self.random = SeededRandom(seed: seed)
         self.drawGap()
     }
@@ -64,15 +64,15 @@ package final class KeyTraffic {
     // MARK: - Requests
 
     /// Records a read or a write of a key.
-    package func note(_ name: ObjectName, isWrite: Bool) { if self.isDue() { self.sample(name, isWrite: isWrite) } }
+    public func note(_ name: ObjectName, isWrite: Bool) { if self.isDue() { self.sample(name, isWrite: isWrite) } }
 
     /// Records a read or a write of each key of a command.
-    package func note(_ names: [ObjectName], isWrite: Bool) {
+    public func note(_ names: [ObjectName], isWrite: Bool) {
         for place in names.indices where self.isDue() { self.sample(names[place], isWrite: isWrite) }
     }
 
     /// Records a get or a write. Listings and administrative requests are ignored.
-    package func note(_ request: ClientRequest) {
+    public func note(_ request: ClientRequest) {
         switch request {
         case .get: if self.isDue(), let name = request.name { self.sample(name, isWrite: false) }
         case .write: if self.isDue(), let name = request.name { self.sample(name, isWrite: true) }
@@ -111,7 +111,7 @@ package final class KeyTraffic {
     }
 
     /// Starts a new sampling period. Call this once a second, and not more often.
-    package func beginSecond(at now: Instant) {
+    public func beginSecond(at now: Instant) {
         self.current.requests -= self.countdown
         self.stride = max(1, (self.current.requests + Self.samplesPerSecond - 1) / Self.samplesPerSecond)
         self.past.append(self.current)
@@ -123,15 +123,15 @@ package final class KeyTraffic {
     // MARK: - Results
 
     /// The start of the oldest second whose samples are kept.
-    package var began: Instant { (self.past.first ?? self.current).began }
+    public var began: Instant { (self.past.first ?? self.current).began }
 
     /// The exact number of requests since `began`. A request for several keys counts once for each key.
-    package var requests: UInt64 { self.past.reduce(self.current.requests - self.countdown) { $0 + $1.requests } }
+    public var requests: UInt64 { self.past.reduce(self.current.requests - self.countdown) { $0 + $1.requests } }
 
-    package var sampleCount: Int { self.past.reduce(self.current.samples.count) { $0 + $1.samples.count } }
+    public var sampleCount: Int { self.past.reduce(self.current.samples.count) { $0 + $1.samples.count } }
 
     /// Returns the keys with the most requests since `began`, hottest first.
-    package func hottest(_ count: Int) -> [Estimate] {
+    public func hottest(_ count: Int) -> [Estimate] {
         var places: [Token: Int] = [:]
         var estimates: [Estimate] = []
         for second in self.past + [self.current] {

@@ -1,12 +1,12 @@
 import GyreBase
 import GyreCausality
-package import GyreMessages
+public import GyreMessages
 import NIOCore
 
 extension Executor {
     /// Merges what another region has sent into a collection, under the key's lock
     /// (docs/internals/regions.md#replaying-journals).
-    package func replay(_ request: ReplayRequest, then: @escaping (ReplayOutcome) -> Void) {
+    public func replay(_ request: ReplayRequest, then: @escaping (ReplayOutcome) -> Void) {
         self.run(
             ReplayWork(request, store: self.store, then: then), on: [request.name],
             [.exclusive, .alone, .skipsAdmission])

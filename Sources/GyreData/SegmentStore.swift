@@ -1,7 +1,7 @@
-package import GyreBase
-package import GyreCausality
-package import GyreMessages
-package import NIOCore
+public import GyreBase
+public import GyreCausality
+public import GyreMessages
+public import NIOCore
 
 /// Reads and writes the segments of long lists for the executor. Segments are immutable, so recently read ones are
 /// cached.
@@ -69,7 +69,7 @@ final class SegmentStore {
 
 extension SegmentID {
     /// Returns the request that stores this segment on `writes` owners.
-    package func put(_ value: ByteBuffer, _ id: RequestID, writes: QuorumSize, need: DiskNeed = .addition)
+    public func put(_ value: ByteBuffer, _ id: RequestID, writes: QuorumSize, need: DiskNeed = .addition)
         -> ClientRequest
     {
         var put = PutRequest(
@@ -84,14 +84,14 @@ extension SegmentID {
 extension ObjectName {
     /// Decodes the name of a list from a field of a segment registry (see `SegmentSweep`). Returns nil if the field is
     /// a pin, with which a restore or import protects the segments that it is writing.
-    package init?(registryField field: ByteBuffer, value: ByteBuffer) {
+    public init?(registryField field: ByteBuffer, value: ByteBuffer) {
         guard value.readableBytes == 0 else { return nil }
         var reader = ByteReader(field)
         try? self.init(decoding: &reader)
     }
 
     /// The field that represents this list in a segment registry.
-    package var registryField: ByteBuffer {
+    public var registryField: ByteBuffer {
         var writer = ByteWriter()
         self.encode(into: &writer)
         return writer.finish()

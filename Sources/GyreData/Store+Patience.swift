@@ -1,5 +1,5 @@
-package import GyreBase
-package import GyreMessages
+public import GyreBase
+public import GyreMessages
 
 /// Waiting for a large transaction, which keeps its keys locked for longer than a request's timeout.
 extension Store {
@@ -21,7 +21,7 @@ extension Store {
     }
 
     /// Whether to repeat a read, or a write for which the caller holds no lock, after this response.
-    package func mayRepeat(_ request: ClientRequest, after response: ClientResponse, since began: Instant, repeats: Int)
+    public func mayRepeat(_ request: ClientRequest, after response: ClientResponse, since began: Instant, repeats: Int)
         -> Bool
     {
         let wasQueued: Bool
@@ -36,7 +36,7 @@ extension Store {
     }
 
     /// Sends a request, and repeats it while `mayRepeat`.
-    package func askPatiently(
+    public func askPatiently(
         _ request: ClientRequest, timeout: TimeSpan, repeats: Int = 0, then: @escaping (ClientResponse) -> Void
     ) {
         let began = self.instant

@@ -1,13 +1,13 @@
-package import GyreBase
-package import GyreCausality
-package import GyreMessages
-package import NIOCore
+public import GyreBase
+public import GyreCausality
+public import GyreMessages
+public import NIOCore
 
 /// The executor's interface to a node. The server and the simulator each implement it, so the executor needs no clock
 /// and no socket.
 ///
 /// All calls and callbacks run on one thread. A callback may run before the call returns.
-package protocol Store: AnyObject {
+public protocol Store: AnyObject {
     var nodeID: NodeID { get }
     /// The time of the event that is being handled.
     var instant: Instant { get }
@@ -83,11 +83,11 @@ package protocol Store: AnyObject {
 }
 
 /// The deadlines of requests whose protocol carries none.
-package struct Timeouts: Sendable {
+public struct Timeouts: Sendable {
     /// The timeout of a request without a lock.
-    package let plain: TimeSpan
+    public let plain: TimeSpan
     /// The timeout of each request under a lock.
-    package let locked: TimeSpan
+    public let locked: TimeSpan
 
-    package init(plain: TimeSpan, locked: TimeSpan) { (self.plain, self.locked) = (plain, locked) }
+    public init(plain: TimeSpan, locked: TimeSpan) { (self.plain, self.locked) = (plain, locked) }
 }

@@ -1,6 +1,6 @@
 import GyreBase
 import GyreCausality
-package import NIOCore
+public import NIOCore
 
 /// The keys of the stream members that are not entries. They sort after all entries. Their encoding, like that of the
 /// values below, must not change (docs/internals/storage-format.md).
@@ -33,13 +33,13 @@ enum StreamKey {
 }
 
 /// The metadata of a stream, apart from its entries and groups.
-package struct StreamHeader: Sendable {
+public struct StreamHeader: Sendable {
     /// The highest ID that was ever added.
-    package var lastID = EntryID.zero
+    public var lastID = EntryID.zero
     /// The highest ID that `XDEL` has removed.
-    package var maxDeletedID = EntryID.zero
+    public var maxDeletedID = EntryID.zero
     /// How many entries were ever added.
-    package var entriesAdded: UInt64 = 0
+    public var entriesAdded: UInt64 = 0
     /// The number of entries after the write that stored this header.
     var count: UInt64 = 0
     /// The causal context of the write that stored this header.
@@ -63,19 +63,19 @@ package struct StreamHeader: Sendable {
 }
 
 /// How far a consumer group has read.
-package struct GroupCursor: Sendable {
-    package let name: ByteBuffer
+public struct GroupCursor: Sendable {
+    public let name: ByteBuffer
     /// The highest ID that was delivered.
-    package var lastID: EntryID
+    public var lastID: EntryID
     /// The number of entries that the group has read, or nil if that is unknown.
-    package var entriesRead: UInt64?
+    public var entriesRead: UInt64?
     /// The position that the last `XGROUP CREATE` or `XGROUP SETID` has set.
     var start: EntryID
     /// How often `XGROUP SETID` has moved the cursor.
     var epoch: UInt64 = 0
 
     /// Creates a cursor that starts at `lastID`.
-    package init(name: ByteBuffer, lastID: EntryID, entriesRead: UInt64?) {
+    public init(name: ByteBuffer, lastID: EntryID, entriesRead: UInt64?) {
         (self.name, self.lastID, self.entriesRead, self.start) = (name, lastID, entriesRead, lastID)
     }
 

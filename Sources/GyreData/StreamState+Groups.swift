@@ -1,25 +1,25 @@
 import GyreCausality
-package import NIOCore
+public import NIOCore
 
 /// Consumer groups. These methods require that `reconcile` has merged concurrent writes, as it has inside `change`.
 extension StreamState {
     // MARK: - Groups
 
     /// The groups, sorted by name.
-    package var groups: [GroupCursor] { Array(self.all(StreamKey.groups) { GroupCursor($0, $1) }) }
+    public var groups: [GroupCursor] { Array(self.all(StreamKey.groups) { GroupCursor($0, $1) }) }
 
-    package func group(_ name: ByteBuffer) -> GroupCursor? {
+    public func group(_ name: ByteBuffer) -> GroupCursor? {
         self.members.value(of: StreamKey.groups.followed(by: name), at: 0).map { GroupCursor(name, $0) }
     }
 
     /// Stores a cursor that has advanced.
-    package mutating func put(_ group: GroupCursor) {
+    public mutating func put(_ group: GroupCursor) {
         self.members.put(StreamKey.groups.followed(by: group.name), group.encoded)
         self.needsHeader = true
     }
 
     /// Creates a group, or moves its cursor to any position.
-    package mutating func set(_ group: GroupCursor) {
+    public mutating func set(_ group: GroupCursor) {
         // A deleted group of this name may have left members, if a claim was concurrent with the deletion.
         for part in self.group(group.name) == nil ? StreamKey.Part.allCases : [.late] {
             self.remove(self.places(StreamKey.prefix(part, of: group.name)))
@@ -31,7 +31,7 @@ extension StreamState {
     }
 
     /// Deletes a group. Returns false if it does not exist.
-    package mutating func destroy(_ group: ByteBuffer) -> Bool {
+    public mutating func destroy(_ group: ByteBuffer) -> Bool {
         guard self.members.remove(StreamKey.groups.followed(by: group), at: 0) else { return false }
         for part in StreamKey.Part.allCases { self.remove(self.places(StreamKey.prefix(part, of: group))) }
         (self.needsHeader, self.concernsReaders) = (true, true)
@@ -41,21 +41,21 @@ extension StreamState {
     // MARK: - Consumers
 
     /// Returns the consumers of a group, sorted by name.
-    package func consumers(of group: ByteBuffer) -> [StreamValue.Consumer] {
+    public func consumers(of group: ByteBuffer) -> [StreamValue.Consumer] {
         Array(self.all(StreamKey.prefix(.consumer, of: group)) { StreamValue.Consumer($0, $1) })
     }
 
-    package func consumer(_ name: ByteBuffer, in group: ByteBuffer) -> StreamValue.Consumer? {
+    public func consumer(_ name: ByteBuffer, in group: ByteBuffer) -> StreamValue.Consumer? {
         self.members.value(of: StreamKey.prefix(.consumer, of: group).followed(by: name), at: 0).map { .init(name, $0) }
     }
 
     /// Adds or changes a consumer.
-    package mutating func put(_ consumer: StreamValue.Consumer, in group: ByteBuffer) {
+    public mutating func put(_ consumer: StreamValue.Consumer, in group: ByteBuffer) {
         self.members.put(StreamKey.prefix(.consumer, of: group).followed(by: consumer.name), consumer.encoded)
     }
 
     /// Removes a consumer and its pending entries. Returns the number of these entries.
-    package mutating func remove(consumer name: ByteBuffer, from group: ByteBuffer) -> Int {
+    public mutating func remove(consumer name: ByteBuffer, from group: ByteBuffer) -> Int {
         let consumerEntries = Array(self.pending(in: group).filter { $0.consumer == name })
         self.members.remove(StreamKey.prefix(.consumer, of: group).followed(by: name), at: 0)
         return consumerEntries.count { self.acknowledge($0.id, in: group) }
@@ -64,27 +64,27 @@ extension StreamState {
     // MARK: - Pending entries
 
     /// Returns the pending entries of a group from `first` on, sorted by ID.
-    package func pending(in group: ByteBuffer, from first: EntryID = .zero) -> LazyMapSequence<
+    public func pending(in group: ByteBuffer, from first: EntryID = .zero) -> LazyMapSequence<
         Range<Int>, StreamValue.Pending
     > {
         self.all(StreamKey.prefix(.pending, of: group), from: first.key) { StreamValue.Pending($0, $1) }
     }
 
     /// Returns the pending entry with this ID, or nil if the entry is not pending.
-    package func pending(_ id: EntryID, in group: ByteBuffer) -> StreamValue.Pending? {
+    public func pending(_ id: EntryID, in group: ByteBuffer) -> StreamValue.Pending? {
         self.members.value(of: StreamKey.prefix(.pending, of: group).followed(by: id.key), at: 0).map {
             .init(id.key, $0)
         }
     }
 
     /// Adds or changes a pending entry.
-    package mutating func put(_ pending: StreamValue.Pending, in group: ByteBuffer) {
+    public mutating func put(_ pending: StreamValue.Pending, in group: ByteBuffer) {
         self.members.put(StreamKey.prefix(.pending, of: group).followed(by: pending.id.key), pending.encoded)
     }
 
     /// Removes a pending entry. Returns false if the entry was not pending.
     @discardableResult
-    package mutating func acknowledge(_ id: EntryID, in group: ByteBuffer) -> Bool {
+    public mutating func acknowledge(_ id: EntryID, in group: ByteBuffer) -> Bool {
         self.members.remove(StreamKey.prefix(.pending, of: group).followed(by: id.key), at: 0)
     }
 
@@ -96,13 +96,13 @@ extension StreamState {
     }
 
     /// Returns the next entries that have not been delivered to the group, beginning with those of `late(in:)`.
-    package func undelivered(to group: GroupCursor, most: Int) -> [EntryID] {
+    public func undelivered(to group: GroupCursor, most: Int) -> [EntryID] {
         let late = Array(self.late(in: group.name).prefix(most))
         return late + (self.place(after: group.lastID)..<self.count).prefix(most - late.count).map(self.id(at:))
     }
 
     /// Records the delivery of `ids`, which must be a prefix of the result of `undelivered`.
-    package mutating func advance(_ group: GroupCursor, over ids: [EntryID]) {
+    public mutating func advance(_ group: GroupCursor, over ids: [EntryID]) {
         guard let last = ids.last else { return }
         var group = group
         self.members.settle()
@@ -117,7 +117,7 @@ extension StreamState {
 
     /// The number of entries still to be delivered to the group. For compatibility, it is nil whenever Redis cannot
     /// compute it.
-    package func lag(of group: GroupCursor) -> Int? {
+    public func lag(of group: GroupCursor) -> Int? {
         let isKnown = group.entriesRead != nil && !self.hasGap(from: group.lastID)
         guard isKnown || self.entriesAdded(through: group.lastID) != nil else { return nil }
         return self.count - self.place(after: group.lastID) + self.late(in: group.name).count

@@ -15,7 +15,7 @@ extension StreamState {
     }
 
     /// A copy with concurrent writes merged, which shows the stream as the next write will see it.
-    package var reconciled: StreamState {
+    public var reconciled: StreamState {
         var stream = self
         stream.reconcile()
         return stream

@@ -1,17 +1,17 @@
 import GyreBase
-package import GyreCausality
-package import NIOCore
+public import GyreCausality
+public import NIOCore
 
 /// A view of a stream's collection as entries, groups, consumers and pending entries
 /// (docs/internals/collections.md#streams).
-package struct StreamState: Sendable {
+public struct StreamState: Sendable {
     /// The size up to which consumer groups may grow the stream.
-    package internal(set) var bytesMax = CollectionLimits.ordinary.streamBytesMax
+    public internal(set) var bytesMax = CollectionLimits.ordinary.streamBytesMax
     var members: Collection
     /// The number of entries.
-    package private(set) var count: Int
+    public private(set) var count: Int
     /// The header. If there are concurrent headers, each field has the maximum of their values.
-    package var header = StreamHeader() { didSet { self.needsHeader = true } }
+    public var header = StreamHeader() { didSet { self.needsHeader = true } }
     /// Whether no concurrent writes remain to be merged, because one writer has seen all entries and cursors.
     var isReconciled: Bool
     /// Whether the header must be written. Every change to an entry or a cursor writes it, so that concurrent changes
@@ -21,7 +21,7 @@ package struct StreamState: Sendable {
     var concernsReaders = false
 
     /// Creates a view of `members`, which must be a collection of the kind `stream`.
-    package init(_ members: consuming Collection) {
+    public init(_ members: consuming Collection) {
         members.settle()
         let count = members.shownCount(at: 0)
         let headers = members.writes(of: StreamKey.header).map { StreamHeader($0.value) }
@@ -58,28 +58,28 @@ package struct StreamState: Sendable {
     }
 
     /// The approximate stored size.
-    package var bytes: Int { self.members.bytes }
+    public var bytes: Int { self.members.bytes }
 
     // MARK: - Entries
 
     /// The entry at an index, which must be below `count`.
-    package subscript(place: Int) -> StreamValue.Entry {
+    public subscript(place: Int) -> StreamValue.Entry {
         let (key, value) = self.members[place]
         return StreamValue.Entry(id: EntryID(key: key), fields: entryFields(value))
     }
 
     /// Returns the ID of the entry at an index, without decoding its fields.
-    package func id(at place: Int) -> EntryID { EntryID(key: self.members[place].key) }
+    public func id(at place: Int) -> EntryID { EntryID(key: self.members[place].key) }
     /// How many entries have a lower ID.
-    package func place(of id: EntryID) -> Int { self.members.place(of: id.key) }
+    public func place(of id: EntryID) -> Int { self.members.place(of: id.key) }
     /// How many entries have that ID or a lower one.
-    package func place(after id: EntryID) -> Int { id.next.map(self.place(of:)) ?? self.count }
-    package func contains(_ id: EntryID) -> Bool { self.members.value(of: id.key, at: 0) != nil }
+    public func place(after id: EntryID) -> Int { id.next.map(self.place(of:)) ?? self.count }
+    public func contains(_ id: EntryID) -> Bool { self.members.value(of: id.key, at: 0) != nil }
     /// Returns the field names and values of an entry, or nil if the entry does not exist.
-    package func fields(of id: EntryID) -> [ByteBuffer]? { self.members.value(of: id.key, at: 0).map(entryFields) }
+    public func fields(of id: EntryID) -> [ByteBuffer]? { self.members.value(of: id.key, at: 0).map(entryFields) }
 
     /// Adds an entry.
-    package mutating func add(_ entry: StreamValue.Entry) {
+    public mutating func add(_ entry: StreamValue.Entry) {
         var fields = ByteWriter()
         for field in entry.fields { fields.writeCounted(field) }
         if self.members.put(entry.id.key, fields.finish()) { self.count += 1 }
@@ -89,7 +89,7 @@ package struct StreamState: Sendable {
     }
 
     /// Deletes an entry, as `XDEL` does. Returns false if the entry does not exist.
-    package mutating func delete(_ id: EntryID) -> Bool {
+    public mutating func delete(_ id: EntryID) -> Bool {
         guard self.members.remove(id.key, at: 0) else { return false }
         self.count -= 1
         self.header.maxDeletedID = max(self.header.maxDeletedID, id)
@@ -97,7 +97,7 @@ package struct StreamState: Sendable {
     }
 
     /// Removes the first entries.
-    package mutating func trim(_ count: Int) {
+    public mutating func trim(_ count: Int) {
         guard count > 0 else { return }
         self.remove(0..<count)
         (self.count, self.needsHeader) = (self.count - count, true)
@@ -132,13 +132,13 @@ package struct StreamState: Sendable {
 
 extension Collection {
     /// The number of members that clients see. For a stream, these are the entries, which sort first.
-    package func shownCount(at now: UInt64) -> Int {
+    public func shownCount(at now: UInt64) -> Int {
         self.kind == .stream ? self.place(of: StreamKey.header) : self.isLong ? self.length : self.count(at: now)
     }
 
     /// A copy of the collection for another key or a restore. The copy loses the dots that `reconcile` needs, so a
     /// stream is reconciled first.
-    package var copied: Collection {
+    public var copied: Collection {
         guard self.kind == .stream else { return self.anew }
         var members = self
         StreamState.change(&members, after: VersionVector(), mayAddHeader: false) { $0.needsHeader = true }
@@ -148,7 +148,7 @@ extension Collection {
 
 extension KeyState {
     /// Returns the stream, which is empty if the key does not exist.
-    package mutating func stream() throws(KeyError) -> StreamState {
+    public mutating func stream() throws(KeyError) -> StreamState {
         var stream = StreamState(try self.collection(.stream))
         stream.bytesMax = self.limits.streamBytesMax
         return stream
@@ -157,7 +157,7 @@ extension KeyState {
 
 extension Transaction {
     /// Changes the stream under one of the command's keys.
-    package mutating func changeStream<Result>(_ key: Int = 0, _ body: (inout StreamState) -> Result) throws(KeyError)
+    public mutating func changeStream<Result>(_ key: Int = 0, _ body: (inout StreamState) -> Result) throws(KeyError)
         -> Result
     {
         let context = self[key].context

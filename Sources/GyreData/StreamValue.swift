@@ -1,55 +1,55 @@
-package import GyreCausality
-package import NIOCore
+public import GyreCausality
+public import NIOCore
 
 /// A whole stream with its consumer groups, as it is imported and exported. Times are milliseconds since 1970.
-package struct StreamValue: Equatable, Sendable {
+public struct StreamValue: Equatable, Sendable {
     /// One entry.
-    package struct Entry: Equatable, Sendable {
-        package var id: EntryID
+    public struct Entry: Equatable, Sendable {
+        public var id: EntryID
         /// Field names and values, alternating.
-        package var fields: [ByteBuffer]
+        public var fields: [ByteBuffer]
 
-        package init(id: EntryID, fields: [ByteBuffer]) { (self.id, self.fields) = (id, fields) }
+        public init(id: EntryID, fields: [ByteBuffer]) { (self.id, self.fields) = (id, fields) }
     }
 
     /// One reader of a group.
-    package struct Consumer: Equatable, Sendable {
-        package var name: ByteBuffer
+    public struct Consumer: Equatable, Sendable {
+        public var name: ByteBuffer
         /// When the consumer last requested entries.
-        package var seenAt: UInt64
+        public var seenAt: UInt64
         /// When the consumer last received an entry, or nil if it never has.
-        package var activeAt: UInt64?
+        public var activeAt: UInt64?
 
-        package init(name: ByteBuffer, seenAt: UInt64, activeAt: UInt64?) {
+        public init(name: ByteBuffer, seenAt: UInt64, activeAt: UInt64?) {
             (self.name, self.seenAt, self.activeAt) = (name, seenAt, activeAt)
         }
     }
 
     /// An entry that was delivered and not acknowledged.
-    package struct Pending: Equatable, Sendable {
-        package var id: EntryID
-        package var consumer: ByteBuffer
-        package var deliveredAt: UInt64
-        package var deliveries: UInt64
+    public struct Pending: Equatable, Sendable {
+        public var id: EntryID
+        public var consumer: ByteBuffer
+        public var deliveredAt: UInt64
+        public var deliveries: UInt64
 
-        package init(id: EntryID, consumer: ByteBuffer, deliveredAt: UInt64, deliveries: UInt64) {
+        public init(id: EntryID, consumer: ByteBuffer, deliveredAt: UInt64, deliveries: UInt64) {
             (self.id, self.consumer, self.deliveredAt, self.deliveries) = (id, consumer, deliveredAt, deliveries)
         }
     }
 
     /// A consumer group.
-    package struct Group: Equatable, Sendable {
-        package var name: ByteBuffer
+    public struct Group: Equatable, Sendable {
+        public var name: ByteBuffer
         /// The last entry that was delivered.
-        package var lastID: EntryID
+        public var lastID: EntryID
         /// The number of entries that the group has read, or nil if that is unknown.
-        package var entriesRead: UInt64?
+        public var entriesRead: UInt64?
         /// Sorted by name.
-        package var consumers: [Consumer]
+        public var consumers: [Consumer]
         /// Sorted by ID.
-        package var pending: [Pending]
+        public var pending: [Pending]
 
-        package init(
+        public init(
             name: ByteBuffer, lastID: EntryID, entriesRead: UInt64? = nil, consumers: [Consumer] = [],
             pending: [Pending] = []
         ) {
@@ -59,22 +59,22 @@ package struct StreamValue: Equatable, Sendable {
     }
 
     /// Sorted by ID.
-    package var entries: [Entry] = []
+    public var entries: [Entry] = []
     /// The highest ID that was ever added.
-    package var lastID = EntryID.zero
+    public var lastID = EntryID.zero
     /// The highest ID that `XDEL` has removed.
-    package var maxDeletedID = EntryID.zero
+    public var maxDeletedID = EntryID.zero
     /// How many entries were ever added.
-    package var entriesAdded: UInt64 = 0
+    public var entriesAdded: UInt64 = 0
     /// Sorted by name.
-    package var groups: [Group] = []
+    public var groups: [Group] = []
 
     /// An empty stream.
-    package init() {}
+    public init() {}
 
     /// Reads a collection of the kind `stream`. If a group has undelivered entries behind its cursor, the cursor is
     /// moved back before the first of them, because other stores would skip them.
-    package init(_ members: Collection) {
+    public init(_ members: Collection) {
         let stream = StreamState(members).reconciled
         self.entries = (0..<stream.count).map { stream[$0] }
         (self.lastID, self.maxDeletedID) = (stream.header.lastID, stream.header.maxDeletedID)
@@ -89,7 +89,7 @@ package struct StreamValue: Equatable, Sendable {
     }
 
     /// Fills an empty collection of the kind `stream`.
-    package func fill(_ members: inout Collection) {
+    public func fill(_ members: inout Collection) {
         StreamState.change(&members, after: VersionVector()) { stream in
             for entry in self.entries { stream.add(entry) }
             stream.header.lastID = max(stream.header.lastID, self.lastID)

@@ -1,7 +1,7 @@
 import GyreBase
-package import GyreCausality
+public import GyreCausality
 import GyreMessages
-package import NIOCore
+public import NIOCore
 
 /// The segments of long lists that a transaction has read.
 struct SegmentsRead: Sendable {
@@ -27,7 +27,7 @@ struct SegmentsRead: Sendable {
 /// must therefore call them before it changes anything.
 extension Transaction {
     /// Returns the elements at these indices.
-    package mutating func elements(_ places: Range<Int>, of list: Collection) throws -> [ByteBuffer] {
+    public mutating func elements(_ places: Range<Int>, of list: Collection) throws -> [ByteBuffer] {
         guard list.isLong else { return places.map { list[$0].value } }
         let parts = list.parts([places]).map(\.part)
         try self.need(parts)
@@ -36,7 +36,7 @@ extension Transaction {
 
     /// Returns the indices of the first `count` elements that equal `value`. At most `looks` elements are compared,
     /// starting at the front or the back.
-    package mutating func places(
+    public mutating func places(
         of value: ByteBuffer, in list: Collection, fromBack: Bool = false, count: UInt64, looks: Int = .max
     ) throws -> [Int] {
         var search = self.segments.search.take() ?? SegmentsRead.Search()

@@ -1,12 +1,12 @@
-package import GyreBase
-package import GyreCausality
+public import GyreBase
+public import GyreCausality
 import GyreMessages
-package import NIOCore
+public import NIOCore
 
 /// A change to a key, as reported by a keyspace notification.
-package struct KeyEvent: Sendable {
+public struct KeyEvent: Sendable {
     /// The classes of events that clients can ask for, each under its letter in `notify-keyspace-events`.
-    package enum Class: Character, CaseIterable, Sendable {
+    public enum Class: Character, CaseIterable, Sendable {
         case generic = "g"
         case string = "$"
         case list = "l"
@@ -19,55 +19,55 @@ package struct KeyEvent: Sendable {
         case module = "d"
     }
 
-    package let name: ObjectName
-    package let `class`: Class
+    public let name: ObjectName
+    public let `class`: Class
     /// The name of the event, such as `lpush`.
-    package let event: String
+    public let event: String
 
-    package init(_ name: ObjectName, _ class: Class, _ event: String) {
+    public init(_ name: ObjectName, _ class: Class, _ event: String) {
         (self.name, self.class, self.event) = (name, `class`, event)
     }
 }
 
 /// The state on which commands operate between the reads and the commit: the keys, the time, a random number generator,
 /// and the messages to publish afterward.
-package struct Transaction: Sendable {
+public struct Transaction: Sendable {
     /// Up to this many keys are searched linearly instead of through a dictionary.
     private static let fewKeys = 8
     private static let onlyKey = [0]
 
     /// The cluster time at which the keys were read.
-    package private(set) var time: WallTime
+    public private(set) var time: WallTime
     /// The node that runs the transaction.
-    package var node = NodeID(rawValue: 0)
+    public var node = NodeID(rawValue: 0)
     /// The only source of randomness for commands.
-    package var random: SeededRandom
+    public var random: SeededRandom
     /// Pub/sub messages that are published after the commit.
-    package var messages: [(message: ByteBuffer, channel: ByteBuffer)] = []
+    public var messages: [(message: ByteBuffer, channel: ByteBuffer)] = []
     /// The notifications to send after the commit, or nil if notifications are not wanted.
-    package private(set) var events: [KeyEvent]?
+    public private(set) var events: [KeyEvent]?
     /// The additional keys that the last command needs. If there are any, the command has had no effect and runs again
     /// after they have been read.
-    package var missing: [ObjectName] = []
+    public var missing: [ObjectName] = []
     /// Whether a script is calling the commands.
-    package var isInScript = false
+    public var isInScript = false
     /// Whether a list may exceed the size limit of a collection, because the commit can move elements into segments.
-    package internal(set) var maySeal = false
+    public internal(set) var maySeal = false
     /// `sealingRule` decides when list elements are moved into segments, and `sealingTable` which region moves them.
-    package internal(set) var sealingRule = SealingRule()
-    package internal(set) var sealingTable: SealingTable?
+    public internal(set) var sealingRule = SealingRule()
+    public internal(set) var sealingTable: SealingTable?
     var segments = SegmentsRead()
     /// The number of commands so far that a full disk would refuse.
     private(set) var additions = 0
     /// Whether work should keep a copy of the transaction in order to undo a command. The copy slows down changes to
     /// collections.
-    package internal(set) var allowsUndo = false
+    public internal(set) var allowsUndo = false
     /// Whether the transaction may combine the work of several clients.
-    package internal(set) var isShared = false
+    public internal(set) var isShared = false
     /// All keys that were read.
-    package private(set) var keys: [KeyState] = []
+    public private(set) var keys: [KeyState] = []
     /// How much the commands have grown the keys, in stored bytes and in memory.
-    package private(set) var growth = (bytes: 0, footprint: 0)
+    public private(set) var growth = (bytes: 0, footprint: 0)
 
     private var places: [ObjectName: Int] = [:]
     /// The indices in `keys` of the current command's keys.
@@ -77,7 +77,7 @@ package struct Transaction: Sendable {
     private var hasStarted = false
 
     /// Creates a transaction without keys.
-    package init(at time: WallTime, seed: UInt64 = 0, wantsEvents: Bool = false) {
+    public init(at time: WallTime, seed: UInt64 = 0, wantsEvents: Bool = false) {
         self.time = time
         self.random = SeededRandom(seed: seed)
         self.events = wantsEvents ? [] : nil
@@ -101,7 +101,7 @@ package struct Transaction: Sendable {
     }
 
     /// Adds a key that was read, or a segment that a command has requested.
-    package mutating func add(_ key: consuming KeyState) {
+    public mutating func add(_ key: consuming KeyState) {
         if key.isSegment, let id = SegmentID(key: key.name.key) {
             self.segments.values[id] = (try? key.collection(.hash))?.segmentBytes ?? ByteBuffer()
             return
@@ -118,10 +118,10 @@ package struct Transaction: Sendable {
     }
 
     /// Whether the key has been read.
-    package func contains(_ name: ObjectName) -> Bool { self.place(of: name) != nil }
+    public func contains(_ name: ObjectName) -> Bool { self.place(of: name) != nil }
 
     /// Returns a key that has been read, even if it does not belong to the current command.
-    package func key(named name: ObjectName) -> KeyState? { self.place(of: name).map { self.keys[$0] } }
+    public func key(named name: ObjectName) -> KeyState? { self.place(of: name).map { self.keys[$0] } }
 
     private func place(of name: ObjectName) -> Int? {
         self.keys.count > Self.fewKeys ? self.places[name] : self.keys.indices.first { self.keys[$0].name == name }
@@ -130,7 +130,7 @@ package struct Transaction: Sendable {
     // MARK: - The keys of one command
 
     /// Sets the keys of the next command. All of them must have been read.
-    package mutating func bind(_ names: [ObjectName]) {
+    public mutating func bind(_ names: [ObjectName]) {
         self.boundAt = self.accesses
         guard names.count != 1 || self.keys.count != 1 else {
             self.bound = Self.onlyKey
@@ -141,10 +141,10 @@ package struct Transaction: Sendable {
     }
 
     /// The number of the command's keys, including duplicates.
-    package var count: Int { self.bound.count }
+    public var count: Int { self.bound.count }
 
     /// The keys of the command, in the order of its arguments.
-    package subscript(index: Int) -> KeyState {
+    public subscript(index: Int) -> KeyState {
         _read { yield self.keys[self.bound[index]] }
         _modify {
             let place = self.bound[index]
@@ -161,30 +161,30 @@ package struct Transaction: Sendable {
     }
 
     /// The first key of the command.
-    package var key: KeyState {
+    public var key: KeyState {
         _read { yield self[0] }
         _modify { yield &self[0] }
     }
 
     /// The type of the command's first key, and the number of bytes by which it can grow within its limit.
-    package mutating func measureRoom() -> (kind: Collection.Kind?, bytes: Int) {
+    public mutating func measureRoom() -> (kind: Collection.Kind?, bytes: Int) {
         self.keys[self.bound[0]].measureRoom()
     }
 
     /// Whether the command has changed one of its keys.
-    package var isChangedByCommand: Bool { self.bound.contains { self.keys[$0].changedAt > self.boundAt } }
+    public var isChangedByCommand: Bool { self.bound.contains { self.keys[$0].changedAt > self.boundAt } }
 
     /// The keys that the current command has changed.
-    package var namesChangedByCommand: [ObjectName] {
+    public var namesChangedByCommand: [ObjectName] {
         self.bound.filter { self.keys[$0].changedAt > self.boundAt }.map { self.keys[$0].name }
     }
 
     /// The keys that have to be written.
-    package var namesToWrite: [ObjectName] { self.keys.filter(\.needsWrite).map(\.name) }
+    public var namesToWrite: [ObjectName] { self.keys.filter(\.needsWrite).map(\.name) }
 
     /// Records a keyspace event if the command has changed the key. If the key no longer exists, `del` is recorded
     /// instead of the event, or after the event if `isRemoval` is set.
-    package mutating func notify(_ class: KeyEvent.Class, _ event: String, key: Int = 0, isRemoval: Bool = false) {
+    public mutating func notify(_ class: KeyEvent.Class, _ event: String, key: Int = 0, isRemoval: Bool = false) {
         guard self.events != nil, self[key].changedAt > self.boundAt else { return }
         let (name, exists) = (self[key].name, self[key].exists)
         if exists || isRemoval { self.events?.append(KeyEvent(name, `class`, event)) }
@@ -194,7 +194,7 @@ package struct Transaction: Sendable {
     // MARK: - The commit
 
     /// Whether the keys have grown by more than one transaction may write. If so, no further command should run.
-    package var isTooLarge: Bool { self.growth.bytes > TransactionLimits.bytesMax }
+    public var isTooLarge: Bool { self.growth.bytes > TransactionLimits.bytesMax }
 
     /// Estimates the memory that the writes need. This includes values that are rewritten in full without having grown.
     mutating func measureWrites() -> Int {
@@ -204,7 +204,7 @@ package struct Transaction: Sendable {
     }
 
     /// Notes a command that may add data, so that a full disk refuses the transaction.
-    package mutating func noteAddition() { self.additions += 1 }
+    public mutating func noteAddition() { self.additions += 1 }
 
     /// Lets the writes use the reserve of a full disk, unless a command may have added data.
     mutating func allowReserve() {
@@ -212,7 +212,7 @@ package struct Transaction: Sendable {
     }
 
     /// Whether anything has to be written.
-    package var hasWrites: Bool { self.keys.indices.contains { self.keys[$0].needsWrite } }
+    public var hasWrites: Bool { self.keys.indices.contains { self.keys[$0].needsWrite } }
 
     /// The indices of the keys to write, grouped into stages. The keys of a stage are written concurrently, after the
     /// previous stage has been stored.

@@ -1,30 +1,30 @@
 import GyreBase
-package import GyreCausality
-package import GyreMessages
-package import NIOCore
+public import GyreCausality
+public import GyreMessages
+public import NIOCore
 
 /// The data needed to show one page of a key's value.
-package struct ValuePage: Sendable {
+public struct ValuePage: Sendable {
     /// The siblings that the node has returned. For a journal, this may be only the tail.
-    package let siblings: Siblings
+    public let siblings: Siblings
     /// The members, if the key has a single version and that is a collection. They are shared with the node's cache.
-    package let collection: Collection?
+    public let collection: Collection?
     /// The string, if the key has a single version and that is the journal of a string.
-    package fileprivate(set) var string: PagedString?
+    public fileprivate(set) var string: PagedString?
     /// The requested elements of a long list, or fewer if a size limit was reached. Empty for any other value.
-    package fileprivate(set) var elements: [ByteBuffer] = []
+    public fileprivate(set) var elements: [ByteBuffer] = []
     /// The time by which expiries are judged, in milliseconds since 1970. See `KeyState.now`.
-    package let now: UInt64
+    public let now: UInt64
 }
 
 extension Executor {
     /// Hands a request to the node, and calls the closure once with the response.
-    package typealias Ask = (ClientRequest, @escaping (ClientResponse) -> Void) -> Void
+    public typealias Ask = (ClientRequest, @escaping (ClientResponse) -> Void) -> Void
 
     /// Reads a key without a lock. For a cached collection, only the changes since the last read are transferred.
     ///
     /// - Parameter positions: The members to show. For a long list, only the segments that contain them are read.
-    package func readPage(
+    public func readPage(
         _ get: GetRequest, positions: Range<Int>, ask: @escaping Ask,
         then: @escaping (Result<ValuePage, Failure>) -> Void
     ) {

@@ -1,15 +1,15 @@
-package import GyreBase
+public import GyreBase
 
 /// Checks at startup that the disk was not restored from a copy, by collecting the lease numbers
 /// (`MemberRecord.leased`) that other members remember for this node. The node does not publish its number during the
 /// check.
-package struct DiskConfirmation: Sendable {
+public struct DiskConfirmation: Sendable {
     /// The highest lease number that the disk can have published before this start.
     let floor: UInt64
     /// The members that remember a lease number no higher than `floor`.
-    package private(set) var confirmers: Set<NodeID> = []
+    public private(set) var confirmers: Set<NodeID> = []
     /// Whether any member remembers no lease number, or a number higher than `floor`.
-    package private(set) var isDenied = false
+    public private(set) var isDenied = false
 
     init(floor: UInt64) { self.floor = floor }
 
@@ -30,13 +30,13 @@ extension Membership {
     ///
     /// - Parameter published: the highest number that the disk's earlier incarnations have published, if it is lower than
     ///   the disk's number.
-    package mutating func withholdLease(published: UInt64? = nil) {
+    public mutating func withholdLease(published: UInt64? = nil) {
         self.confirmation = DiskConfirmation(floor: published ?? self.me.leased ?? 0)
         self.me.note(leased: nil)
     }
 
     /// Ends the `DiskConfirmation`, and tells the other members this node's lease number.
-    package mutating func publishLease(into effects: inout [MembershipEffect]) {
+    public mutating func publishLease(into effects: inout [MembershipEffect]) {
         guard let confirmation = self.confirmation.take() else { return }
         self.me.note(leased: confirmation.floor)
         self.tellLease(into: &effects)

@@ -1,7 +1,7 @@
 /// The words that `gyre status`, the log and `/readyz` use for a degraded node.
 extension HealthFault {
     /// A description of the fault, as a clause about the node.
-    package var symptom: String {
+    public var symptom: String {
         switch self {
         case .stalledDisk: "its disk has stalled and does not complete requests"
         case .slowDisk: "its disk is much slower than the disks of the other nodes"
@@ -13,7 +13,7 @@ extension HealthFault {
     }
 
     /// Advice for the operator, as a sentence without the final period.
-    package var advice: String {
+    public var advice: String {
         switch self {
         case .stalledDisk: "Check the disk and the kernel log, and stop the node if the disk does not recover"
         case .slowDisk: "Check the disk for errors, throttling and load from other programs"
@@ -25,5 +25,5 @@ extension HealthFault {
     }
 
     /// Describes this fault of the node `name` in one sentence, without the final period.
-    package func sentence(about name: String) -> String { "\(name) is degraded (\(self.rawValue)): \(self.symptom)" }
+    public func sentence(about name: String) -> String { "\(name) is degraded (\(self.rawValue)): \(self.symptom)" }
 }

@@ -1,6 +1,6 @@
 /// Why a running node is degraded (docs/internals/membership.md#slow-nodes). The raw value is gossiped: never change
 /// it.
-package enum HealthFault: String, CaseIterable, Sendable {
+public enum HealthFault: String, CaseIterable, Sendable {
     /// A disk request has been pending for several seconds.
     case stalledDisk = "stalled-disk"
     /// Most peers find the node's writes slow, but not its reads.
@@ -17,17 +17,17 @@ package enum HealthFault: String, CaseIterable, Sendable {
 
 extension MemberRecord {
     /// The name of the label in which a degraded node reports its fault.
-    package static let healthLabel = "health"
+    public static let healthLabel = "health"
 
     /// The fault that the node reports; nil if it is healthy, or if this program does not know the fault.
-    package var healthFault: HealthFault? {
+    public var healthFault: HealthFault? {
         self.labels.first { $0.name == MemberRecord.healthLabel }.flatMap { HealthFault(rawValue: $0.value) }
     }
 }
 
 extension Membership {
     /// Tells the other members about a fault of this node, or that it has none.
-    package mutating func report(_ fault: HealthFault?, into effects: inout [MembershipEffect]) {
+    public mutating func report(_ fault: HealthFault?, into effects: inout [MembershipEffect]) {
         guard fault != self.me.healthFault, self.me.state != .removed else { return }
         self.me.labels.removeAll { $0.name == MemberRecord.healthLabel }
         if let fault { self.me.labels.append(MemberLabel(name: MemberRecord.healthLabel, value: fault.rawValue)) }

@@ -3,7 +3,7 @@
 /// commutative, associative and idempotent.
 extension MemberRecord {
     /// Merges `self` and `other`, which must describe the same node.
-    package func merged(with other: MemberRecord) -> MemberRecord {
+    public func merged(with other: MemberRecord) -> MemberRecord {
         precondition(self.node == other.node, "merge of \(self.node) with \(other.node)")
         var result = other.describesLater(than: self) ? other : self
         if self.state == .removed || other.state == .removed { result.state = .removed }

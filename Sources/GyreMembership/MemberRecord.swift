@@ -1,9 +1,9 @@
-package import GyreBase
+public import GyreBase
 
 /// A node's role in the cluster. Only the node itself or an operator changes it.
 ///
 /// The raw values are sent and stored. Never renumber them.
-package enum MemberState: UInt8, Hashable, Sendable, CaseIterable {
+public enum MemberState: UInt8, Hashable, Sendable, CaseIterable {
     /// The node has started but has not contacted the cluster yet. It owns no partitions.
     case joining = 1
     /// Owns its share of the ring.
@@ -14,13 +14,13 @@ package enum MemberState: UInt8, Hashable, Sendable, CaseIterable {
     case removed = 4
 
     /// Whether a member in this state has a share of the ring.
-    package var ownsRanges: Bool { self == .normal || self == .leaving }
+    public var ownsRanges: Bool { self == .normal || self == .leaving }
 }
 
 /// The cluster's opinion on whether a node is reachable. A change of liveness never moves partitions.
 ///
 /// Within one incarnation, the higher value wins (SWIM §4.2). The raw values are sent and stored. Never renumber them.
-package enum Liveness: UInt8, Hashable, Comparable, Sendable, CaseIterable {
+public enum Liveness: UInt8, Hashable, Comparable, Sendable, CaseIterable {
     /// The node answers probes.
     case alive = 1
     /// The node failed a probe, and has `suspicionTimeout` to refute the suspicion.
@@ -29,23 +29,23 @@ package enum Liveness: UInt8, Hashable, Comparable, Sendable, CaseIterable {
     case dead = 3
 
     /// Orders from `alive` to `dead`.
-    package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+    public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
 /// A name and a value that an operator attaches to a node.
-package struct MemberLabel: Hashable, Comparable, Sendable {
+public struct MemberLabel: Hashable, Comparable, Sendable {
     /// Unique within one record.
-    package let name: String
+    public let name: String
     /// Free text.
-    package let value: String
+    public let value: String
 
-    package init(name: String, value: String) {
+    public init(name: String, value: String) {
         self.name = name
         self.value = value
     }
 
     /// By name, then by value.
-    package static func < (a: Self, b: Self) -> Bool { (a.name, a.value) < (b.name, b.value) }
+    public static func < (a: Self, b: Self) -> Bool { (a.name, a.value) < (b.name, b.value) }
 }
 
 /// The information about one member that is gossiped, exchanged in full states, and stored on disk.
@@ -54,48 +54,48 @@ package struct MemberLabel: Hashable, Comparable, Sendable {
 /// and only the member itself writes it. The *opinion* is `incarnation` and `liveness`, and any node can write it.
 /// `merged(with:)` is commutative, associative and idempotent, so records may arrive in any order and any number of
 /// times. Safe to use from any thread.
-package struct MemberRecord: Hashable, Sendable {
+public struct MemberRecord: Hashable, Sendable {
     /// The longest name in bytes.
-    package static let nameBytesMax = 64
+    public static let nameBytesMax = 64
     /// The longest zone in UTF-8 bytes.
-    package static let zoneBytesMax = 64
+    public static let zoneBytesMax = 64
     /// The longest software version in UTF-8 bytes.
-    package static let softwareVersionBytesMax = 64
+    public static let softwareVersionBytesMax = 64
     /// The highest weight.
-    package static let weightMax = 1_000
+    public static let weightMax = 1_000
     /// The maximum number of labels.
-    package static let labelsMax = 16
+    public static let labelsMax = 16
     /// The longest label in UTF-8 bytes, name and value together.
-    package static let labelBytesMax = 128
+    public static let labelBytesMax = 128
     /// The highest record version and incarnation. Normal increments never reach it, and a forged value stays far from
     /// overflow.
-    package static let counterMax: UInt64 = 1 << 62
+    public static let counterMax: UInt64 = 1 << 62
 
     /// The node that the record describes.
-    package let node: NodeID
+    public let node: NodeID
     /// The node's human-readable name.
-    package var name: String
+    public var name: String
     /// The address at which peers connect to the node.
-    package var address: PeerAddress
+    public var address: PeerAddress
     /// The node's failure domain. Empty if the cluster has only one.
-    package var zone: String
+    public var zone: String
     /// The node's relative share of the ring, from 1 to 1,000.
-    package var weight: Int
+    public var weight: Int
     /// The node's role in the cluster. `removed` wins a merge regardless of the record version.
-    package var state: MemberState
+    public var state: MemberState
     /// The node increments this whenever it changes the fields above, `softwareVersion` or `labels`.
-    package var recordVersion: UInt64
+    public var recordVersion: UInt64
     /// The node increments this at every start, and to refute an opinion about itself (SWIM §4.2).
-    package var incarnation: UInt64
+    public var incarnation: UInt64
     /// The node's liveness in `incarnation`.
-    package var liveness: Liveness
+    public var liveness: Liveness
     /// The version of Gyre that the node runs.
-    package var softwareVersion: String
+    public var softwareVersion: String
     /// The node's labels, sorted by name.
-    package var labels: [MemberLabel]
+    public var labels: [MemberLabel]
 
     /// Does not validate the fields. Call `validated()` on records from external sources.
-    package init(
+    public init(
         node: NodeID,
         name: String,
         address: PeerAddress,
@@ -122,7 +122,7 @@ package struct MemberRecord: Hashable, Sendable {
     }
 
     /// Returns the record, or throws if a field is outside its limits.
-    package func validated() throws(MembershipError) -> MemberRecord {
+    public func validated() throws(MembershipError) -> MemberRecord {
         guard self.node.rawValue != 0 else { throw .zeroNode }
         guard MemberRecord.isName(self.name) else {
             throw .invalidName(self.name, bytesMax: MemberRecord.nameBytesMax)
@@ -163,7 +163,7 @@ package struct MemberRecord: Hashable, Sendable {
     }
 
     /// Whether `text` can be the name of a node: 1 to 64 bytes of `A–Z a–z 0–9 . _ -`.
-    package static func isName(_ text: String) -> Bool {
+    public static func isName(_ text: String) -> Bool {
         (1...MemberRecord.nameBytesMax).contains(text.utf8.count)
             && text.utf8.allSatisfy { byte in
                 switch byte {

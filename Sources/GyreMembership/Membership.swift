@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 
 /// One node's view of the cluster's members and their liveness, maintained with the SWIM protocol.
 ///
@@ -23,18 +23,18 @@ package import GyreBase
 /// - A process that was paused ignores the timeouts that expired during the pause.
 /// - A suspect gets more time if it is heard from, even indirectly.
 /// - The accusers of a suspect ping it until it refutes the suspicion.
-package struct Membership: Sendable {
+public struct Membership: Sendable {
     /// The maximum number of pings in flight on behalf of other members.
-    package static let relaysMax = 256
+    public static let relaysMax = 256
 
     /// This node's own `MemberRecord`. Its liveness is always `alive`.
-    package internal(set) var me: MemberRecord
+    public internal(set) var me: MemberRecord
     /// Incremented when a member starts or stops owning partitions, or when an owner's weight or zone changes.
     ///
     /// The counter is local to this node. Two nodes compare their rings by `Ring.hash`.
-    package internal(set) var ringVersion: UInt64 = 1
+    public internal(set) var ringVersion: UInt64 = 1
     /// The number of received member records that were rejected for exceeding a limit.
-    package internal(set) var recordsRefused: UInt64 = 0
+    public internal(set) var recordsRefused: UInt64 = 0
 
     let options: MembershipOptions
     /// All other members, sorted by node ID. `nodes` lists their IDs in the same order, for binary search.
@@ -67,9 +67,9 @@ package struct Membership: Sendable {
     /// that remembers one of them has seen a later state of the disk.
     var skippedLeases: Range<UInt64>?
     /// The startup check that the disk was not restored from a copy, or nil if the check is not running.
-    package internal(set) var confirmation: DiskConfirmation?
+    public internal(set) var confirmation: DiskConfirmation?
     /// Whether any peer has sent its full state (all its member records) since this node started.
-    package internal(set) var hasMet = false
+    public internal(set) var hasMet = false
     /// The earliest time for the next dial of another address that claims this node's ID.
     var claimDialAt = Instant.start
     /// How often a received record of this node had a different address and had to be superseded. An earlier
@@ -101,7 +101,7 @@ package struct Membership: Sendable {
     ///   - seeds: the addresses of other members. The node's own address is ignored.
     ///   - known: the records that the last `persist` stored. Invalid records are ignored.
     ///   - options: validated by the caller.
-    package init(
+    public init(
         me: MemberRecord,
         seeds: [PeerAddress],
         known: [MemberRecord],
@@ -143,7 +143,7 @@ package struct Membership: Sendable {
     }
 
     /// Runs all periodic work. Call this about every 50 ms.
-    package mutating func tick(
+    public mutating func tick(
         at now: Instant,
         random: inout SeededRandom,
         into effects: inout [MembershipEffect]
@@ -166,7 +166,7 @@ package struct Membership: Sendable {
     }
 
     /// Handles a successful dial of `address`, whose handshake identified `node`.
-    package mutating func onPeerUp(
+    public mutating func onPeerUp(
         _ node: NodeID,
         address: PeerAddress,
         at now: Instant,
@@ -221,13 +221,13 @@ package struct Membership: Sendable {
     ///
     /// A refusal shows that the seed is running. This node must then not form a cluster alone, because it would
     /// acknowledge writes outside the cluster that the operator intended.
-    package mutating func onRefused(by address: PeerAddress) {
+    public mutating func onRefused(by address: PeerAddress) {
         for index in self.seeds.indices where self.seeds[index].address == address { self.seeds[index].refuses = true }
     }
 
     /// Handles the loss of the last inbound or outbound connection to `node`. This does not prove a failure, so the
     /// node is only suspected and dialled again.
-    package mutating func onPeerDown(
+    public mutating func onPeerDown(
         _ node: NodeID,
         at now: Instant,
         random: inout SeededRandom,
@@ -249,7 +249,7 @@ package struct Membership: Sendable {
     }
 
     /// Handles a message from `node`, which the handshake has identified.
-    package mutating func onMessage(
+    public mutating func onMessage(
         _ message: MembershipMessage,
         from node: NodeID,
         at now: Instant,
@@ -291,7 +291,7 @@ package struct Membership: Sendable {
 
     /// Announces to every peer that this node is stopping, so that they mark it dead at once. Only `noteLease` may be
     /// called afterwards.
-    package mutating func stop(into effects: inout [MembershipEffect]) {
+    public mutating func stop(into effects: inout [MembershipEffect]) {
         guard !self.isStopped else { return }
         self.finish(into: &effects)
         self.isStopped = true

@@ -1,5 +1,5 @@
 /// An invalid member record, message or configuration. The payload has the rejected value and its limit.
-package enum MembershipError: Error, Hashable, Sendable {
+public enum MembershipError: Error, Hashable, Sendable {
     /// A NodeID of zero, which no node has.
     case zeroNode
     /// A name that is empty, longer than `bytesMax`, or has a byte other than `A–Z a–z 0–9 . _ -`.
@@ -24,7 +24,7 @@ package enum MembershipError: Error, Hashable, Sendable {
     case invalidOption(Field, value: Int64, least: Int64, most: Int64)
 
     /// Which field or option was refused.
-    package enum Field: Hashable, Sendable {
+    public enum Field: Hashable, Sendable {
         case zone, softwareVersion, label, recordVersion, incarnation
         case probeInterval, probeTimeout, suspicionTimeout, joinGrace, stateInterval, gossipInterval
         case dialDelayLeast, dialDelayMost, seedDelayMost, gossipFanOut, indirectProbes, probesPerPeriod, probeAllMax
@@ -34,7 +34,7 @@ package enum MembershipError: Error, Hashable, Sendable {
 
 extension MembershipError: CustomStringConvertible {
     /// An error message that states the rejected value and its limit.
-    package var description: String {
+    public var description: String {
         switch self {
         case .zeroNode: "a node ID must not be zero"
         case .invalidName(let name, let most):

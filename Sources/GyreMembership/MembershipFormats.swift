@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 
 /// The formats that a member publishes in its record. Other members store them, so they are known while it is down.
 extension MemberRecord {
@@ -13,16 +13,16 @@ extension MemberRecord {
     private static let firstFormatWithClusterID = FormatVersion(rawValue: 19)
 
     /// The newest format that the node's program can read.
-    package var format: FormatVersion { self.version(Self.formatLabel) ?? Self.unlabeledFormat }
+    public var format: FormatVersion { self.version(Self.formatLabel) ?? Self.unlabeledFormat }
 
     /// The format that a program must support to open the node's data directory.
-    package var diskFormat: FormatVersion { self.version(Self.diskFormatLabel) ?? Self.unlabeledDiskFormat }
+    public var diskFormat: FormatVersion { self.version(Self.diskFormatLabel) ?? Self.unlabeledDiskFormat }
 
     /// Whether the node has recorded the current format in its data directory.
-    package var hasAdoptedCurrent: Bool { self.diskFormat >= .current }
+    public var hasAdoptedCurrent: Bool { self.diskFormat >= .current }
 
     /// Whether the node's operator keeps the cluster from adopting a newer format, so that a rollback stays possible.
-    package var holdsFormat: Bool {
+    public var holdsFormat: Bool {
         get { self.labels.contains { $0.name == Self.holdFormatLabel } }
         set {
             self.labels.removeAll { $0.name == Self.holdFormatLabel }
@@ -32,7 +32,7 @@ extension MemberRecord {
     }
 
     /// Whether the node has a cluster ID. Earlier releases show that it has none by a low disk format, not by a label.
-    package var hasClusterID: Bool {
+    public var hasClusterID: Bool {
         get {
             self.diskFormat >= Self.firstFormatWithClusterID
                 && !self.labels.contains { $0.name == Self.noClusterIDLabel }
@@ -45,7 +45,7 @@ extension MemberRecord {
     }
 
     /// Records the newest format that the program reads, and the format of the data directory.
-    package mutating func note(format: FormatVersion, disk: FormatVersion) {
+    public mutating func note(format: FormatVersion, disk: FormatVersion) {
         self.labels.removeAll { $0.name == Self.formatLabel || $0.name == Self.diskFormatLabel }
         self.labels.append(MemberLabel(name: Self.formatLabel, value: format.description))
         self.labels.append(MemberLabel(name: Self.diskFormatLabel, value: disk.description))
@@ -60,18 +60,18 @@ extension MemberRecord {
 /// The current format is written only when every member can read it, including members that are down.
 extension Membership {
     /// Whether the program of every member reads the current format.
-    package var allMembersReadCurrent: Bool { self.allMembers { $0.format >= .current } }
+    public var allMembersReadCurrent: Bool { self.allMembers { $0.format >= .current } }
 
     /// Whether this node may be the first to adopt the current format: all members read it and are up, and none has
     /// `holdsFormat` set.
     ///
     /// All members must be up because one that is down may be in the middle of a downgrade.
-    package var mayLeadAdoption: Bool {
+    public var mayLeadAdoption: Bool {
         self.allMembers { $0.liveness != .dead && !$0.holdsFormat && $0.format >= .current }
     }
 
     /// Raises the local disk to the current format. The other members follow, so this cannot be undone.
-    package mutating func adoptCurrentFormat(into effects: inout [MembershipEffect]) {
+    public mutating func adoptCurrentFormat(into effects: inout [MembershipEffect]) {
         guard !self.me.hasAdoptedCurrent else { return }
         self.setDiskFormat(.current, into: &effects)
         self.finish(into: &effects)
@@ -79,7 +79,7 @@ extension Membership {
 
     /// Lowers the local disk to the previous format. This is safe only for a node that stores no data and has met no
     /// other node.
-    package mutating func resetFormat(into effects: inout [MembershipEffect]) {
+    public mutating func resetFormat(into effects: inout [MembershipEffect]) {
         precondition(self.peers.isEmpty, "another node may rely on the format of the local disk")
         guard self.me.hasAdoptedCurrent else { return }
         self.setDiskFormat(.previous, into: &effects)
@@ -87,7 +87,7 @@ extension Membership {
     }
 
     /// Sets `holdsFormat` in this node's record, and gossips the change.
-    package mutating func holdFormat(_ holds: Bool, into effects: inout [MembershipEffect]) {
+    public mutating func holdFormat(_ holds: Bool, into effects: inout [MembershipEffect]) {
         guard self.me.holdsFormat != holds else { return }
         self.me.holdsFormat = holds
         self.raiseLocalRecord()
@@ -95,7 +95,7 @@ extension Membership {
     }
 
     /// Sets `hasClusterID` in this node's record, and gossips the change.
-    package mutating func noteClusterID(isKnown: Bool, into effects: inout [MembershipEffect]) {
+    public mutating func noteClusterID(isKnown: Bool, into effects: inout [MembershipEffect]) {
         guard self.me.hasClusterID != isKnown else { return }
         self.me.hasClusterID = isKnown
         self.raiseLocalRecord()

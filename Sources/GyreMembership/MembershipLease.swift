@@ -7,10 +7,10 @@ import GyreBase
 /// Otherwise the node would lack writes that it acknowledged, while its contexts claimed to have seen them.
 extension MemberRecord {
     /// The name of the label that contains the lease number.
-    package static let leaseLabel = "leased"
+    public static let leaseLabel = "leased"
 
     /// The lease number, or nil if the node has not published one.
-    package var leased: UInt64? {
+    public var leased: UInt64? {
         self.labels.first { $0.name == MemberRecord.leaseLabel }.flatMap { UInt64($0.value, radix: 16) }
     }
 
@@ -18,7 +18,7 @@ extension MemberRecord {
     var describingLabels: [MemberLabel] { self.labels.filter { $0.name != MemberRecord.leaseLabel } }
 
     /// Replaces the lease number. Nil removes it.
-    package mutating func note(leased ceiling: UInt64?) {
+    public mutating func note(leased ceiling: UInt64?) {
         self.labels = self.describingLabels
         guard let ceiling, self.labels.count < MemberRecord.labelsMax else { return }
         self.labels.append(MemberLabel(name: MemberRecord.leaseLabel, value: String(ceiling, radix: 16)))
@@ -28,7 +28,7 @@ extension MemberRecord {
 
 extension Membership {
     /// Records that the lease number `ceiling` is on disk, and publishes it.
-    package mutating func noteLease(_ ceiling: UInt64, into effects: inout [MembershipEffect]) {
+    public mutating func noteLease(_ ceiling: UInt64, into effects: inout [MembershipEffect]) {
         self.leaseCeiling = max(self.leaseCeiling, ceiling)
         self.tellLease(into: &effects)
         self.finish(into: &effects)
@@ -57,7 +57,7 @@ extension Membership {
     }
 
     /// Reports a rollback if a member remembers a lease number that this disk cannot have published.
-    package func compareLease(remembered number: UInt64, into effects: inout [MembershipEffect]) {
+    public func compareLease(remembered number: UInt64, into effects: inout [MembershipEffect]) {
         let known = self.confirmation?.floor ?? self.me.leased ?? 0
         if number > known || self.skippedLeases?.contains(number) ?? false { effects.append(.diskIsBehind) }
     }

@@ -1,7 +1,7 @@
-package import GyreBase
+public import GyreBase
 
 /// The messages of the membership protocol (SWIM §3 and §4). They use the ordinary peer connections.
-package enum MembershipMessage: Hashable, Sendable {
+public enum MembershipMessage: Hashable, Sendable {
     /// A liveness probe. The receiver answers with an `ack` that has the same sequence number.
     case ping(sequence: UInt64, gossip: [MemberRecord])
     /// The reply to a `ping`. As the reply to a `pingRequest`, it reports that the target answered.
@@ -20,15 +20,15 @@ package enum MembershipMessage: Hashable, Sendable {
 }
 
 /// A member's report that another member did not answer its probe.
-package struct Accusation: Hashable, Sendable {
+public struct Accusation: Hashable, Sendable {
     /// The node that did not answer.
-    package let node: NodeID
+    public let node: NodeID
     /// The accused incarnation. The accusation does not affect later incarnations.
-    package let incarnation: UInt64
+    public let incarnation: UInt64
     /// The node whose probe failed.
-    package let accuser: NodeID
+    public let accuser: NodeID
 
-    package init(node: NodeID, incarnation: UInt64, accuser: NodeID) {
+    public init(node: NodeID, incarnation: UInt64, accuser: NodeID) {
         self.node = node
         self.incarnation = incarnation
         self.accuser = accuser
@@ -42,7 +42,7 @@ package struct Accusation: Hashable, Sendable {
 }
 
 /// An action that the shell must perform after an input. Effects are performed in order.
-package enum MembershipEffect: Hashable, Sendable {
+public enum MembershipEffect: Hashable, Sendable {
     /// Send the message over any connection to the node. Drop it if there is none, since the protocol tolerates loss.
     case send(to: NodeID, MembershipMessage)
     /// Open a connection, unless one to this address is open or being opened. Report success with `onPeerUp`. A failure

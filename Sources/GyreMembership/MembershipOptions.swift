@@ -1,74 +1,74 @@
-package import GyreBase
+public import GyreBase
 
 /// The timeouts and limits of the membership protocol.
 ///
 /// In a cluster of up to `probeAllMax + 1` nodes, a silent peer is suspected at most `probeInterval + 2 × probeTimeout`
 /// after its last message. It is declared dead `suspicionTimeout` later, after 3 s in total with the defaults. The
 /// traffic that a node sends per second has a bound that is independent of the cluster size.
-package struct MembershipOptions: Hashable, Sendable {
+public struct MembershipOptions: Hashable, Sendable {
     /// The maximum number of members, including removed ones.
-    package static let membersMax = 1_024
+    public static let membersMax = 1_024
     /// The maximum number of records piggybacked on one ping, ack or ping request.
-    package static let gossipRecordsMax = 16
+    public static let gossipRecordsMax = 16
     /// The maximum number of accusations in one message.
-    package static let accusationsMax = 64
+    public static let accusationsMax = 64
     /// The maximum number of additional accusers that shorten a suspicion timeout (Lifeguard's K).
-    package static let confirmationsMax = 3
+    public static let confirmationsMax = 3
     /// The maximum number of pings per tick to suspect and dead members.
-    package static let watchedPerTickMax = 4
+    public static let watchedPerTickMax = 4
     /// The maximum number of members dialled per tick.
-    package static let dialsPerTickMax = 8
+    public static let dialsPerTickMax = 8
     /// The maximum burst of requests for full states. Further requests are rate-limited.
-    package static let stateRequestsMax = 8
+    public static let stateRequestsMax = 8
 
     /// The protocol period: how often a batch of members is probed (SWIM §3.1).
-    package var probeInterval = TimeSpan.milliseconds(500)
+    public var probeInterval = TimeSpan.milliseconds(500)
     /// The timeout of a direct ping, and also of the indirect pings that follow it.
-    package var probeTimeout = TimeSpan.milliseconds(500)
+    public var probeTimeout = TimeSpan.milliseconds(500)
     /// How long a suspect has to refute a fully confirmed suspicion. The time is longer above ten members.
-    package var suspicionTimeout = TimeSpan.milliseconds(1_500)
+    public var suspicionTimeout = TimeSpan.milliseconds(1_500)
     /// The factor by which the timeout of an unconfirmed suspicion is longer (Lifeguard's β).
-    package var suspicionFactorMax = 4
+    public var suspicionFactorMax = 4
     /// The highest local health score (Lifeguard's S). Probe times are multiplied by the score plus one.
-    package var localHealthMax = 8
+    public var localHealthMax = 8
     /// Enables the Lifeguard extensions: local health, confirmations of suspicions, and early notice to the suspect.
     /// Disable them only for comparisons.
-    package var isLifeguardOn = true
+    public var isLifeguardOn = true
     /// How long a starting node waits for any seed to answer before it becomes normal alone, if `seedRule` allows that.
-    package var joinGrace = TimeSpan.seconds(1)
+    public var joinGrace = TimeSpan.seconds(1)
     /// The seeds that must answer before a node without a cluster becomes normal. `Node` sets it.
-    package var seedRule: SeedRule?
+    public var seedRule: SeedRule?
     /// Whether this node may found a cluster, alone or with other new nodes. False if it must join an existing one.
-    package var formsCluster = true
+    public var formsCluster = true
     /// How often the full state is exchanged with a random peer. Above `stateMembersMin` members the interval grows, so
     /// that the traffic stays constant.
-    package var stateInterval = TimeSpan.seconds(10)
+    public var stateInterval = TimeSpan.seconds(10)
     /// How often updates are gossiped to random peers between probes.
-    package var gossipInterval = TimeSpan.milliseconds(200)
+    public var gossipInterval = TimeSpan.milliseconds(200)
     /// The first delay between two dials of one address; doubles with every dial.
-    package var dialDelayLeast = TimeSpan.milliseconds(100)
+    public var dialDelayLeast = TimeSpan.milliseconds(100)
     /// The longest delay between two dials of a member. It also applies to a seed during the first minute.
-    package var dialDelayMost = TimeSpan.seconds(1)
+    public var dialDelayMost = TimeSpan.seconds(1)
     /// The longest delay between two dials of a seed after the first minute.
-    package var seedDelayMost = TimeSpan.seconds(5)
+    public var seedDelayMost = TimeSpan.seconds(5)
     /// The number of peers that receive each round of gossip.
-    package var gossipFanOut = 3
+    public var gossipFanOut = 3
     /// The number of members that are asked to probe indirectly (SWIM's k).
-    package var indirectProbes = 3
+    public var indirectProbes = 3
     /// Up to this number of peers, all of them are probed in each protocol period.
-    package var probeAllMax = 8
+    public var probeAllMax = 8
     /// The number of peers probed in each protocol period if there are more than `probeAllMax`.
-    package var probesPerPeriod = 1
+    public var probesPerPeriod = 1
     /// If false, only seeds are dialled. This is for transports that deliver messages without a connection.
-    package var dialsMembers = true
+    public var dialsMembers = true
     /// The cluster size up to which full states are exchanged every `stateInterval`.
-    package static let stateMembersMin = 16
+    public static let stateMembersMin = 16
 
     /// The defaults.
-    package init() {}
+    public init() {}
 
     /// Throws if an option is outside the range in which the protocol works.
-    package func validate() throws(MembershipError) {
+    public func validate() throws(MembershipError) {
         try MembershipOptions.check(self.probeInterval, .probeInterval, 10...60_000)
         try MembershipOptions.check(self.probeTimeout, .probeTimeout, 10...60_000)
         try MembershipOptions.check(self.suspicionTimeout, .suspicionTimeout, 10...600_000)

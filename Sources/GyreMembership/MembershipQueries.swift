@@ -1,30 +1,30 @@
-package import GyreBase
+public import GyreBase
 
 /// Read-only queries about the members.
 extension Membership {
     /// Whether requests should be sent to `node`. True for this node and for alive or suspect members, unless removed.
     ///
     /// - Complexity: O(log n). Does not allocate, because every request calls it.
-    package func isAlive(_ node: NodeID) -> Bool {
+    public func isAlive(_ node: NodeID) -> Bool {
         if node == self.me.node { return self.me.state != .removed }
         guard let index = self.index(of: node) else { return false }
         return self.peers[index].record.liveness != .dead && self.peers[index].record.state != .removed
     }
 
     /// How long this node has considered `node` dead, or nil if it does not.
-    package func deadTime(of node: NodeID, at now: Instant) -> TimeSpan? {
+    public func deadTime(of node: NodeID, at now: Instant) -> TimeSpan? {
         guard let index = self.index(of: node) else { return nil }
         return self.peers[index].deadSince.map { now.since($0) }
     }
 
     /// Whether this node has a seed other than itself.
-    package var hasSeeds: Bool { !self.seeds.isEmpty }
+    public var hasSeeds: Bool { !self.seeds.isEmpty }
 
     /// The addresses of the seeds that still need dialling. Seeds whose node is connected, at any address, are omitted.
-    package var seedAddresses: [PeerAddress] { self.seeds.filter { !self.isConnected($0) }.map(\.address) }
+    public var seedAddresses: [PeerAddress] { self.seeds.filter { !self.isConnected($0) }.map(\.address) }
 
     /// The records of all known members, including this node and removed members, sorted by node ID.
-    package var members: [MemberRecord] {
+    public var members: [MemberRecord] {
         var all: [MemberRecord] = []
         all.reserveCapacity(self.peers.count + 1)
         let place = self.place(of: self.me.node)
@@ -35,7 +35,7 @@ extension Membership {
     }
 
     /// The record of `node`, if it is known.
-    package func record(of node: NodeID) -> MemberRecord? {
+    public func record(of node: NodeID) -> MemberRecord? {
         if node == self.me.node { return self.me }
         return self.index(of: node).map { self.peers[$0].record }
     }
@@ -44,7 +44,7 @@ extension Membership {
     ///
     /// Both members are kept, because only an operator can tell which is correct. The list is sorted, with name
     /// conflicts first.
-    package var conflicts: [MemberConflict] {
+    public var conflicts: [MemberConflict] {
         let present = self.members.filter { $0.state != .removed }
         let byName = present.sorted { ($0.name, $0.node) < ($1.name, $1.node) }
         let byAddress = present.sorted { ($0.address, $0.node) < ($1.address, $1.node) }
@@ -77,21 +77,21 @@ extension Membership {
 }
 
 /// Two members, not removed, that claim one name or one address.
-package struct MemberConflict: Hashable, Sendable {
+public struct MemberConflict: Hashable, Sendable {
     /// The value that both members claim.
-    package enum Claim: Hashable, Sendable {
+    public enum Claim: Hashable, Sendable {
         case name(String)
         case address(PeerAddress)
     }
 
     /// The name or address in question.
-    package let claim: Claim
+    public let claim: Claim
     /// The member with the lower NodeID.
-    package let first: NodeID
+    public let first: NodeID
     /// The member with the higher NodeID.
-    package let second: NodeID
+    public let second: NodeID
 
-    package init(claim: Claim, first: NodeID, second: NodeID) {
+    public init(claim: Claim, first: NodeID, second: NodeID) {
         self.claim = claim
         self.first = first
         self.second = second

@@ -1,28 +1,28 @@
-package import GyreBase
+public import GyreBase
 
 /// Labels that record an operator's requests.
 extension MemberRecord {
     /// The name of the label that identifies the node whose place in the ring this node is to take.
-    package static let placeLabel = "place"
+    public static let placeLabel = "place"
 
     /// The name of the label that marks a node as waiting for an operator to give it a place in the ring.
-    package static let holdLabel = "hold"
+    public static let holdLabel = "hold"
 
     /// The name of the label with the version of the replaced identity's record whose requests the node has inherited.
     static let inheritedLabel = "inherited"
 
     /// Whether the node waits for an operator before it takes a share of the ring.
-    package var isHeld: Bool { self.labels.contains { $0.name == MemberRecord.holdLabel } }
+    public var isHeld: Bool { self.labels.contains { $0.name == MemberRecord.holdLabel } }
 
     /// The node whose ring position an operator assigned to this node, or nil if this node uses its own position.
-    package var placeTaken: NodeID? {
+    public var placeTaken: NodeID? {
         self.labels.first { $0.name == MemberRecord.placeLabel }.flatMap { NodeID(hexadecimal: $0.value) }
     }
 }
 
 extension Membership {
     /// Announces that this node will hand over its partitions and leave the cluster.
-    package mutating func leave(into effects: inout [MembershipEffect]) {
+    public mutating func leave(into effects: inout [MembershipEffect]) {
         guard self.me.state == .normal || self.me.state == .joining else { return }
         self.me.state = .leaving
         self.raiseLocalRecord()
@@ -30,7 +30,7 @@ extension Membership {
     }
 
     /// Withdraws this node's request to leave.
-    package mutating func stay(into effects: inout [MembershipEffect]) {
+    public mutating func stay(into effects: inout [MembershipEffect]) {
         guard self.me.state == .leaving else { return }
         self.me.state = .normal
         self.raiseLocalRecord()
@@ -38,7 +38,7 @@ extension Membership {
     }
 
     /// Withdraws this node's request for a share of the ring or for another node's place.
-    package mutating func hold(into effects: inout [MembershipEffect]) {
+    public mutating func hold(into effects: inout [MembershipEffect]) {
         guard !self.me.isHeld else { return }
         self.me.labels.removeAll { $0.name == MemberRecord.placeLabel }
         self.me.labels.append(MemberLabel(name: MemberRecord.holdLabel, value: "yes"))
@@ -48,7 +48,7 @@ extension Membership {
     }
 
     /// Sets a label of this node, or removes it if `value` is nil.
-    package mutating func setLabel(_ name: String, to value: String?, into effects: inout [MembershipEffect]) {
+    public mutating func setLabel(_ name: String, to value: String?, into effects: inout [MembershipEffect]) {
         self.me.labels.removeAll { $0.name == name }
         if let value { self.me.labels.append(MemberLabel(name: name, value: value)) }
         self.me.labels.sort()
@@ -57,7 +57,7 @@ extension Membership {
     }
 
     /// Requests a share of the ring for this node, which was waiting for an operator or for another node's place.
-    package mutating func stopWaiting(into effects: inout [MembershipEffect]) {
+    public mutating func stopWaiting(into effects: inout [MembershipEffect]) {
         let waits = [MemberRecord.holdLabel, MemberRecord.placeLabel]
         guard self.me.labels.contains(where: { waits.contains($0.name) }) else { return }
         self.me.labels.removeAll { waits.contains($0.name) }
@@ -66,7 +66,7 @@ extension Membership {
     }
 
     /// Requests that this node take the ring position of the node `place` in the next ring change.
-    package mutating func takePlace(_ place: NodeID, into effects: inout [MembershipEffect]) {
+    public mutating func takePlace(_ place: NodeID, into effects: inout [MembershipEffect]) {
         self.me.labels.removeAll { $0.name == MemberRecord.placeLabel || $0.name == MemberRecord.holdLabel }
         self.me.labels.append(MemberLabel(name: MemberRecord.placeLabel, value: place.description))
         self.me.labels.sort()
@@ -76,7 +76,7 @@ extension Membership {
 
     /// Takes over the operator's requests from the record that this node had before it lost its store. Returns false
     /// if it has done so before, even in an earlier process, because the operator may have withdrawn them since.
-    package mutating func inheritRequests(of old: MemberRecord, into effects: inout [MembershipEffect]) -> Bool {
+    public mutating func inheritRequests(of old: MemberRecord, into effects: inout [MembershipEffect]) -> Bool {
         let inherited = self.me.labels.first { $0.name == MemberRecord.inheritedLabel }.flatMap { UInt64($0.value) }
         if let inherited, inherited >= old.recordVersion { return false }
         self.me.labels.removeAll { $0.name == MemberRecord.inheritedLabel }
@@ -100,7 +100,7 @@ extension Membership {
     }
 
     /// Bans `node` permanently. Returns false if it is unknown or is this node.
-    package mutating func remove(_ node: NodeID, at now: Instant, into effects: inout [MembershipEffect]) -> Bool {
+    public mutating func remove(_ node: NodeID, at now: Instant, into effects: inout [MembershipEffect]) -> Bool {
         guard let index = self.index(of: node) else { return false }
         var record = self.peers[index].record
         record.state = .removed

@@ -1,8 +1,8 @@
-package import GyreBase
+public import GyreBase
 
 /// The seeds that must be among a cluster's founders, so that nodes with the same seed list cannot found two clusters
 /// (docs/internals/ring.md).
-package enum SeedRule: Hashable, Sendable {
+public enum SeedRule: Hashable, Sendable {
     /// More than half of the seeds, where this node counts as a seed, and at least `foundersMin` founders in total.
     case majority(foundersMin: Int)
     /// The first seed of the list.
@@ -12,10 +12,10 @@ package enum SeedRule: Hashable, Sendable {
 /// Manages the seeds, and decides whether enough of them have answered to found a cluster.
 extension Membership {
     /// Whether `address` is one of the seeds.
-    package func isSeed(_ address: PeerAddress) -> Bool { self.seeds.contains { $0.address == address } }
+    public func isSeed(_ address: PeerAddress) -> Bool { self.seeds.contains { $0.address == address } }
 
     /// Whether `founders`, which include this node, satisfy its seed rule.
-    package func includesRequiredSeeds(_ founders: [NodeID]) -> Bool {
+    public func includesRequiredSeeds(_ founders: [NodeID]) -> Bool {
         switch self.options.seedRule {
         case nil: return true
         case .first: return self.missingSeeds(among: founders).isEmpty
@@ -29,7 +29,7 @@ extension Membership {
     }
 
     /// The sorted addresses of the seeds to which `options.seedRule` applies and whose node is not in `nodes`.
-    package func missingSeeds(among nodes: [NodeID]) -> [PeerAddress] {
+    public func missingSeeds(among nodes: [NodeID]) -> [PeerAddress] {
         self.seeds.filter { seed in
             if self.options.seedRule == .first, seed.address != self.firstSeed { return false }
             return !(self.node(at: seed).map(nodes.contains) ?? false)
@@ -37,7 +37,7 @@ extension Membership {
     }
 
     /// This node and the members that are neither dead nor removed.
-    package var livingNodes: [NodeID] { self.members.map(\.node).filter(self.isAlive) }
+    public var livingNodes: [NodeID] { self.members.map(\.node).filter(self.isAlive) }
 
     /// Whether this node stays `joining` because too few of its seeds have answered.
     var isWaitingForSeeds: Bool {
@@ -46,7 +46,7 @@ extension Membership {
     }
 
     /// Ends the wait for seeds, because the node has learned the ring of a founded cluster.
-    package mutating func stopWaitingForSeeds(into effects: inout [MembershipEffect]) {
+    public mutating func stopWaitingForSeeds(into effects: inout [MembershipEffect]) {
         guard self.needsSeeds else { return }
         self.needsSeeds = false
         guard self.me.state == .joining, self.hasMet, !self.peers.isEmpty else { return }
@@ -55,7 +55,7 @@ extension Membership {
     }
 
     /// Adds the addresses to which the name of a seed resolves now.
-    package mutating func addSeeds(_ addresses: [PeerAddress], at now: Instant) {
+    public mutating func addSeeds(_ addresses: [PeerAddress], at now: Instant) {
         for address in addresses where address != self.me.address && !self.isSeed(address) {
             guard self.seeds.count < MembershipOptions.membersMax else { break }
             var seed = Seed(address: address)
@@ -66,7 +66,7 @@ extension Membership {
     }
 
     /// Discards all other members, because this node is joining a cluster to which they may not belong.
-    package mutating func forgetPeers(at now: Instant, into effects: inout [MembershipEffect]) {
+    public mutating func forgetPeers(at now: Instant, into effects: inout [MembershipEffect]) {
         self.peers = []
         self.nodes = []
         self.strangers = []

@@ -1,17 +1,17 @@
 /// The address at which a node listens for peers: a host name or IP address, and a TCP port.
 ///
 /// Names are not resolved, so two spellings of one host are different addresses. Safe to use from any thread.
-package struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConvertible {
+public struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The longest host in UTF-8 bytes, the limit of DNS (RFC 1035 §2.3.4).
-    package static let hostBytesMax = 255
+    public static let hostBytesMax = 255
 
     /// A DNS name, an IPv4 address, or an IPv6 address without brackets.
-    package let host: String
+    public let host: String
     /// The TCP port. Zero means "any free port" and is only of use for listening.
-    package let port: UInt16
+    public let port: UInt16
 
     /// Does not validate the values. `MemberRecord.validated()` checks addresses from external sources.
-    package init(host: String, port: UInt16) {
+    public init(host: String, port: UInt16) {
         self.host = host
         self.port = port
     }
@@ -19,7 +19,7 @@ package struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConverti
     /// Reads `host:port` or `[v6]:port`; nil for anything else.
     ///
     /// An IPv6 address needs its brackets, because without them its last group could be a port.
-    package init?(parsing text: String) {
+    public init?(parsing text: String) {
         guard let colon = text.utf8.lastIndex(of: UInt8(ascii: ":")) else { return nil }
         let digits = text.utf8[text.utf8.index(after: colon)...]
         guard (1...5).contains(digits.count), digits.allSatisfy({ (0x30...0x39).contains($0) }) else { return nil }
@@ -36,12 +36,12 @@ package struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConverti
     }
 
     /// `host:port`, with brackets around an IPv6 address. `init(parsing:)` accepts this form.
-    package var description: String {
+    public var description: String {
         self.host.utf8.contains(UInt8(ascii: ":")) ? "[\(self.host)]:\(self.port)" : "\(self.host):\(self.port)"
     }
 
     /// Orders by host and then by port. Hosts are compared by Unicode scalars, so all nodes agree.
-    package static func < (a: Self, b: Self) -> Bool {
+    public static func < (a: Self, b: Self) -> Bool {
         a.host == b.host ? a.port < b.port : a.host < b.host
     }
 

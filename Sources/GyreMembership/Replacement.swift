@@ -1,12 +1,12 @@
-package import GyreBase
+public import GyreBase
 
 /// A node that lost its disk returns with a new ID and replaces its old one in the ring. It gets the same partitions,
 /// so no other node's data moves. The label `replaces` contains the old ID.
 extension MemberRecord {
-    package static let replacesLabel = "replaces"
+    public static let replacesLabel = "replaces"
 
     /// The ID of the node that this node has replaced, if any.
-    package var replaces: NodeID? {
+    public var replaces: NodeID? {
         self.labels.first { $0.name == MemberRecord.replacesLabel }.flatMap { NodeID(hexadecimal: $0.value) }
     }
 }
@@ -14,7 +14,7 @@ extension MemberRecord {
 /// The state of a takeover: the replacement of a node that may still have its data, and so may return.
 ///
 /// The raw values are sent and stored. Never change them.
-package enum TakeoverState: String, Hashable, Sendable {
+public enum TakeoverState: String, Hashable, Sendable {
     /// The node began the takeover by itself, and has not completed it.
     case automatic
     /// An operator began the takeover, and the node has not completed it.
@@ -27,12 +27,12 @@ extension MemberRecord {
     static let takeoverLabel = "takeover"
 
     /// The state of the node's last takeover; nil if it has completed it, or has never begun one.
-    package var takeover: TakeoverState? {
+    public var takeover: TakeoverState? {
         self.labels.first { $0.name == MemberRecord.takeoverLabel }.flatMap { TakeoverState(rawValue: $0.value) }
     }
 
     /// Whether the node has the position of a node that it replaces, but may still give it back.
-    package var isTakingOver: Bool { self.state != .removed && self.takeover.map { $0 != .withdrawn } ?? false }
+    public var isTakingOver: Bool { self.state != .removed && self.takeover.map { $0 != .withdrawn } ?? false }
 
     mutating func note(takeover: TakeoverState?) {
         self.labels.removeAll { $0.name == MemberRecord.takeoverLabel }
@@ -50,14 +50,14 @@ extension MemberRecord {
 }
 
 /// Finds the members that own partitions, and the original node ID from which each one's ring position is computed.
-package enum RingPlaces {
+public enum RingPlaces {
     /// The longest chain of replacements that is followed.
     private static let chainMax = 64
 
     /// The records that own partitions, in the given order. A member that another owner has replaced is omitted, even
     /// if it is not yet marked as removed. The result depends only on the records, so nodes with the same records
     /// agree.
-    package static func owners(of records: [MemberRecord]) -> [(record: MemberRecord, place: NodeID)] {
+    public static func owners(of records: [MemberRecord]) -> [(record: MemberRecord, place: NodeID)] {
         let owning = records.filter(\.state.ownsRanges)
         if owning.allSatisfy({ $0.replaces == nil }) { return owning.map { ($0, $0.node) } }
         let replaced = owning.compactMap(\.replaces)
@@ -86,7 +86,7 @@ package enum RingPlaces {
 
 extension Membership {
     /// Makes this node the replacement of the dead member `node`. `retireReplaced` completes the takeover.
-    package mutating func takeOver(
+    public mutating func takeOver(
         _ node: NodeID, as state: TakeoverState = .requested, into effects: inout [MembershipEffect]
     ) {
         let outdated = [MemberRecord.placeLabel, MemberRecord.holdLabel, MemberRecord.replacesLabel]
@@ -98,7 +98,7 @@ extension Membership {
     }
 
     /// Cancels the replacement, because the replaced node has returned.
-    package mutating func giveBackPlace(into effects: inout [MembershipEffect]) {
+    public mutating func giveBackPlace(into effects: inout [MembershipEffect]) {
         self.me.labels.removeAll { $0.name == MemberRecord.replacesLabel }
         self.me.note(takeover: .withdrawn)
         self.raiseLocalRecord()
@@ -107,7 +107,7 @@ extension Membership {
 
     /// Bans the node that this node has replaced, now or as soon as its record arrives. Call this only after the other
     /// members know this node, or they would compute a ring with neither node.
-    package mutating func retireReplaced(at now: Instant, into effects: inout [MembershipEffect]) {
+    public mutating func retireReplaced(at now: Instant, into effects: inout [MembershipEffect]) {
         self.retiresReplaced = true
         if self.me.isTakingOver {
             self.me.note(takeover: nil)

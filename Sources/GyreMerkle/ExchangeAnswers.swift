@@ -1,20 +1,20 @@
-package import GyreBase
+public import GyreBase
 
 /// The 32 leaves under one inner node.
-package struct LeafGroup: Hashable, Sendable {
+public struct LeafGroup: Hashable, Sendable {
     /// The index of the inner node, from 0 to 31.
-    package let inner: Int
+    public let inner: Int
     /// The leaf hashes. `ExchangeMachine` rejects a group that does not have exactly 32.
-    package let leaves: [UInt64]
+    public let leaves: [UInt64]
 
-    package init(inner: Int, leaves: [UInt64]) {
+    public init(inner: Int, leaves: [UInt64]) {
         self.inner = inner
         self.leaves = leaves
     }
 }
 
 /// The peer's response to a root hash.
-package enum RootAnswer: Hashable, Sendable {
+public enum RootAnswer: Hashable, Sendable {
     /// The peer has the same root, so the replicas agree.
     case same
     /// The peer has a different root. These are its 32 inner hashes.
@@ -26,14 +26,14 @@ package enum RootAnswer: Hashable, Sendable {
 /// The responder's side of an exchange. `MerkleForest` answers requests for hashes, and the store lists the keys.
 extension MerkleForest {
     /// Compares a peer's `root` of `partition` with the local one.
-    package func answer(root: UInt64, of partition: Int) -> RootAnswer {
+    public func answer(root: UInt64, of partition: Int) -> RootAnswer {
         guard let tree = self.tree(of: partition) else { return .notReady }
         return tree.root == root ? .same : .inners(tree.inners)
     }
 
     /// The leaves under the inner nodes selected by `mask` (bit 0 is node 0), in ascending order. Nil unless the tree
     /// is ready.
-    package func leaves(of partition: Int, mask: UInt32) -> [LeafGroup]? {
+    public func leaves(of partition: Int, mask: UInt32) -> [LeafGroup]? {
         guard let tree = self.tree(of: partition) else { return nil }
         return mask.inners.map { LeafGroup(inner: $0, leaves: tree.leaves(under: $0)) }
     }
@@ -45,38 +45,38 @@ extension UInt32 {
 }
 
 /// The name and digest of one object in a listing.
-package struct KeyEntry: Hashable, Sendable {
-    package let name: ObjectName
+public struct KeyEntry: Hashable, Sendable {
+    public let name: ObjectName
     /// The digest of its record.
-    package let digest: UInt64
+    public let digest: UInt64
 
-    package init(name: ObjectName, digest: UInt64) {
+    public init(name: ObjectName, digest: UInt64) {
         self.name = name
         self.digest = digest
     }
 }
 
 /// A request for one page of objects in storage order, with tokens in `tokens` and names after `after`.
-package struct Listing: Hashable, Sendable {
+public struct Listing: Hashable, Sendable {
     /// The range of tokens to list.
-    package let tokens: ClosedRange<Token>
+    public let tokens: ClosedRange<Token>
     /// The last name of the previous page, or nil for the first page.
-    package let after: ObjectName?
+    public let after: ObjectName?
 
-    package init(tokens: ClosedRange<Token>, after: ObjectName?) {
+    public init(tokens: ClosedRange<Token>, after: ObjectName?) {
         self.tokens = tokens
         self.after = after
     }
 }
 
 /// One page of a listing.
-package struct KeyPage: Hashable, Sendable {
+public struct KeyPage: Hashable, Sendable {
     /// At most `pageMax` entries, in storage order and without duplicates.
-    package let entries: [KeyEntry]
+    public let entries: [KeyEntry]
     /// Whether this is the last page. Every other page has at least one entry.
-    package let complete: Bool
+    public let complete: Bool
 
-    package init(entries: [KeyEntry], complete: Bool) {
+    public init(entries: [KeyEntry], complete: Bool) {
         self.entries = entries
         self.complete = complete
     }
@@ -98,7 +98,7 @@ package struct KeyPage: Hashable, Sendable {
 }
 
 /// Why a page is invalid.
-package enum PageFault: Error, Equatable, Sendable {
+public enum PageFault: Error, Equatable, Sendable {
     /// The page has more entries than allowed.
     case tooManyEntries(count: Int, countMax: Int)
     /// A name does not sort after the previous name, which may be on the previous page.
@@ -110,7 +110,7 @@ package enum PageFault: Error, Equatable, Sendable {
 }
 
 /// Why an exchange ended early. The objects that it has already repaired stay repaired.
-package enum ExchangeFailure: Error, Equatable, Sendable {
+public enum ExchangeFailure: Error, Equatable, Sendable {
     /// One side's tree is not built.
     case notReady
     /// The peer or the local store did not respond.
@@ -130,16 +130,16 @@ package enum ExchangeFailure: Error, Equatable, Sendable {
 }
 
 /// The result of a completed exchange.
-package struct ExchangeSummary: Equatable, Sendable {
+public struct ExchangeSummary: Equatable, Sendable {
     /// True if the trees agreed and no key was listed.
-    package var inSync = false
+    public var inSync = false
     /// Objects that were missing on one side or had different digests.
-    package var keysDiffering = 0
+    public var keysDiffering = 0
     /// Leaves whose hashes differed.
-    package var leavesDiffering = 0
+    public var leavesDiffering = 0
     /// The differing leaves in which no object differed, in ascending order (at most 1,024). Either a write raced with
     /// the comparison, or one of the trees is wrong. In both cases it is correct to rebuild these leaves on both sides.
-    package var leavesSuspect: [Int] = []
+    public var leavesSuspect: [Int] = []
 
-    package init() {}
+    public init() {}
 }

@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 
 /// The initiator's side of an exchange, which finds the objects of a partition that differ from another owner's (Dynamo
 /// §4.7).
@@ -15,9 +15,9 @@ package import GyreBase
 /// number of pages is limited. The machine stores one page per side, up to 1,024 leaf indexes, and which leaves are
 /// empty. Trees and stores may change during the exchange. At worst, an object is repaired needlessly or left to the
 /// next exchange. Not shared between threads.
-package struct ExchangeMachine: Sendable {
+public struct ExchangeMachine: Sendable {
     /// The caller's next action.
-    package enum Step: Equatable, Sendable {
+    public enum Step: Equatable, Sendable {
         /// Do nothing. Responses are in flight, or the exchange has ended.
         case wait
         /// Send the local root to the peer, and pass the response to `onRoot`.
@@ -41,11 +41,11 @@ package struct ExchangeMachine: Sendable {
     }
 
     /// The default number of entries per page.
-    package static let pageMaxDefault = 256
+    public static let pageMaxDefault = 256
     /// The default limit on pages per side and exchange, which allows 16 million objects.
-    package static let pagesMaxDefault = 65_536
+    public static let pagesMaxDefault = 65_536
     /// The maximum number of leaves in a run. With one object per leaf, a run fills about one page.
-    package static let runLeavesMax = 256
+    public static let runLeavesMax = 256
 
     private enum Phase: Sendable {
         case idle
@@ -86,12 +86,12 @@ package struct ExchangeMachine: Sendable {
     }
 
     /// The index of the partition being compared.
-    package let partition: Int
+    public let partition: Int
     /// The maximum number of entries per page, on both sides.
-    package let pageMax: Int
+    public let pageMax: Int
     /// A run of differing leaves may span gaps of this many equal leaves. On a high-latency link, listing them is
     /// cheaper than another request.
-    package var gapMax = 0
+    public var gapMax = 0
 
     private let shape: MerkleShape
     private let pagesMax: Int
@@ -118,7 +118,7 @@ package struct ExchangeMachine: Sendable {
     /// Creates an exchange that lists at most `pagesMax` pages of `pageMax` entries. It copies the whole partition from
     /// the peer if at most `copyLeavesMax` local leaves are non-empty. Pass nil to disable copying, for an exchange
     /// that only counts differences, only sends, or covers a subset of the objects.
-    package init(
+    public init(
         shape: MerkleShape, partition: Int, copyLeavesMax: Int? = nil, pageMax: Int = Self.pageMaxDefault,
         pagesMax: Int = Self.pagesMaxDefault
     ) {
@@ -133,7 +133,7 @@ package struct ExchangeMachine: Sendable {
     }
 
     /// True once `done` or `failed` was returned.
-    package var hasEnded: Bool {
+    public var hasEnded: Bool {
         if case .ended = self.phase { return true }
         return false
     }
@@ -141,14 +141,14 @@ package struct ExchangeMachine: Sendable {
     // MARK: - Inputs
 
     /// Starts the exchange with the local `root`.
-    package mutating func start(root: UInt64) -> Step {
+    public mutating func start(root: UInt64) -> Step {
         guard case .idle = self.phase else { return self.refuse(.outOfPlace) }
         self.phase = .root
         return .askRoot(root)
     }
 
     /// Starts an exchange that compares only these leaves, of which there must be at least one.
-    package mutating func start(leaves: LeafSet) -> Step {
+    public mutating func start(leaves: LeafSet) -> Step {
         guard case .idle = self.phase else { return self.refuse(.outOfPlace) }
         precondition(!leaves.isEmpty, "no leaves to compare")
         self.onlyLeaves = leaves
@@ -157,7 +157,7 @@ package struct ExchangeMachine: Sendable {
     }
 
     /// Handles the peer's response to `askRoot`. `own` is the current local tree.
-    package mutating func onRoot(_ answer: RootAnswer, own local: MerkleTree) -> Step {
+    public mutating func onRoot(_ answer: RootAnswer, own local: MerkleTree) -> Step {
         guard case .root = self.phase else { return self.refuse(.outOfPlace) }
         switch answer {
         case .notReady: return self.refuse(.notReady)
@@ -181,7 +181,7 @@ package struct ExchangeMachine: Sendable {
     }
 
     /// Handles the peer's response to `askLeaves`. `own` is the current local tree.
-    package mutating func onLeaves(_ groups: [LeafGroup], own local: MerkleTree) -> Step {
+    public mutating func onLeaves(_ groups: [LeafGroup], own local: MerkleTree) -> Step {
         guard case .leaves(let mask) = self.phase else { return self.refuse(.outOfPlace) }
         let wanted = mask.inners
         guard groups.count == wanted.count else {
@@ -204,7 +204,7 @@ package struct ExchangeMachine: Sendable {
     }
 
     /// Handles the local store's page for a `list` step.
-    package mutating func onLocalKeys(_ page: KeyPage) -> Step {
+    public mutating func onLocalKeys(_ page: KeyPage) -> Step {
         guard case .listing = self.phase, self.local.isAsked else { return self.refuse(.outOfPlace) }
         if let fault = page.fault(for: self.listing(self.local), entriesMax: self.pageMax) {
             return self.refuse(.ownPage(fault))
@@ -214,7 +214,7 @@ package struct ExchangeMachine: Sendable {
     }
 
     /// Handles the peer's page for a `list` step.
-    package mutating func onPeerKeys(_ page: KeyPage) -> Step {
+    public mutating func onPeerKeys(_ page: KeyPage) -> Step {
         guard case .listing = self.phase, self.peer.isAsked else { return self.refuse(.outOfPlace) }
         if let fault = page.fault(for: self.listing(self.peer), entriesMax: self.pageMax) {
             return self.refuse(.peerPage(fault))
@@ -224,13 +224,13 @@ package struct ExchangeMachine: Sendable {
     }
 
     /// Continues after the objects of a `settle` step were repaired or deliberately skipped.
-    package mutating func onSettled() -> Step {
+    public mutating func onSettled() -> Step {
         guard case .settling = self.phase else { return self.refuse(.outOfPlace) }
         return self.nextPages()
     }
 
     /// Handles the peer's response to `copy`. `page` has the names and digests of the received objects.
-    package mutating func onCopy(_ page: KeyPage) -> Step {
+    public mutating func onCopy(_ page: KeyPage) -> Step {
         guard case .copying(var copy) = self.phase, copy.isAsked else { return self.refuse(.outOfPlace) }
         if let fault = copy.take(page, entriesMax: self.pageMax) { return self.refuse(.peerPage(fault)) }
         self.phase = .copying(copy)
@@ -238,7 +238,7 @@ package struct ExchangeMachine: Sendable {
     }
 
     /// Continues after a `merge` step, in which `changed` objects altered the local store.
-    package mutating func onMerged(changed: Int) -> Step {
+    public mutating func onMerged(changed: Int) -> Step {
         guard case .copying(var copy) = self.phase, !copy.isAsked else { return self.refuse(.outOfPlace) }
         copy.changed += changed
         self.summary.keysDiffering = copy.changed
@@ -251,7 +251,7 @@ package struct ExchangeMachine: Sendable {
 
     /// Ends the exchange because a response will not arrive: the peer is down or has refused, or the store cannot be
     /// read.
-    package mutating func onFailure(_ failure: ExchangeFailure = .noAnswer) -> Step { self.refuse(failure) }
+    public mutating func onFailure(_ failure: ExchangeFailure = .noAnswer) -> Step { self.refuse(failure) }
 
     private mutating func copy(on progress: CopyProgress) -> Step {
         guard self.pages < self.pagesMax else { return self.refuse(.tooManyPages(pagesMax: self.pagesMax)) }

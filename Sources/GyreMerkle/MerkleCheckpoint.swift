@@ -1,5 +1,5 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// The encoding that preserves a partition's tree across a clean shutdown. It is frozen
 /// (docs/internals/storage-format.md). The fields are big-endian: version 0x01, Q (4 bytes), partition (4), fingerprint
@@ -119,12 +119,12 @@ enum MerkleCheckpoint {
 
 extension MerkleForest {
     /// The longest checkpoint of one partition, in bytes.
-    package static let checkpointBytesMax = MerkleCheckpoint.bytesMax
+    public static let checkpointBytesMax = MerkleCheckpoint.bytesMax
 
     /// The checkpoint of `partition`, or nil unless its tree is ready.
     ///
     /// A checkpoint is valid only for the current contents of the store. It must be deleted before the next change.
-    package func checkpoint(of partition: Int) -> ByteBuffer? {
+    public func checkpoint(of partition: Int) -> ByteBuffer? {
         guard let tree = self.tree(of: partition) else { return nil }
         var writer = ByteWriter()
         MerkleCheckpoint.write(tree, partition: partition, shape: self.shape, salt: self.salt, into: &writer)
@@ -135,7 +135,7 @@ extension MerkleForest {
     ///
     /// Throws and changes nothing if the version, Q, salt, length or checksum is wrong. The existing tree is replaced,
     /// so call this at startup, before the first change.
-    package mutating func readCheckpoint(_ bytes: ByteBuffer) throws(DecodeError) -> Int {
+    public mutating func readCheckpoint(_ bytes: ByteBuffer) throws(DecodeError) -> Int {
         let (partition, tree) = try MerkleCheckpoint.read(bytes, shape: self.shape, salt: self.salt)
         self.install(tree, partition: partition)
         return partition

@@ -1,19 +1,19 @@
-package import GyreBase
+public import GyreBase
 
 /// An object found by a scan of the store.
-package struct ScannedObject: Hashable, Sendable {
-    package let token: Token
+public struct ScannedObject: Hashable, Sendable {
+    public let token: Token
     /// The digest of its record.
-    package let digest: UInt64
+    public let digest: UInt64
 
-    package init(token: Token, digest: UInt64) {
+    public init(token: Token, digest: UInt64) {
         self.token = token
         self.digest = digest
     }
 }
 
 /// The build state of a partition's tree.
-package enum PartitionState: Hashable, Sendable {
+public enum PartitionState: Hashable, Sendable {
     /// The tree does not exist, and changes are ignored.
     case unbuilt
     /// The leaves below `nextLeaf` have been scanned and track changes. The others have not been scanned yet.
@@ -27,16 +27,16 @@ package enum PartitionState: Hashable, Sendable {
 /// A tree is allocated when its partition gets its first object. An empty partition costs ten bytes. Partitions are
 /// identified by index. Queries treat an out-of-range index as an unbuilt partition, because it may come from a peer.
 /// Operations are O(1), except those that take a list of objects.
-package struct MerkleForest: Sendable {
+public struct MerkleForest: Sendable {
     private static let unbuilt: Int16 = -1
     private static let ready = Int16(MerkleShape.leavesPerPartition)
 
     /// How tokens map to partitions and leaves.
-    package let shape: MerkleShape
+    public let shape: MerkleShape
     /// The salt for the hashes of objects.
-    package let salt: MerkleSalt
+    public let salt: MerkleSalt
     /// The number of leaves that `rebuildLeaf` has corrected since startup.
-    package private(set) var leavesCorrected: UInt64 = 0
+    public private(set) var leavesCorrected: UInt64 = 0
 
     /// The tree of each partition, or nil if all of its leaves are 0.
     private var trees: [MerkleTree?]
@@ -48,7 +48,7 @@ package struct MerkleForest: Sendable {
     private static let pendingMost = 32
 
     /// Creates a forest in which all partitions are unbuilt.
-    package init(shape: MerkleShape, salt: MerkleSalt) {
+    public init(shape: MerkleShape, salt: MerkleSalt) {
         self.shape = shape
         self.salt = salt
         self.trees = [MerkleTree?](repeating: nil, count: shape.partitionCount)
@@ -61,7 +61,7 @@ package struct MerkleForest: Sendable {
     /// this.
     ///
     /// Report changes in the order in which the store applied them, and in order with scans (see `onScanned`).
-    package mutating func onChange(_ token: Token, old: UInt64?, new: UInt64?) {
+    public mutating func onChange(_ token: Token, old: UInt64?, new: UInt64?) {
         let partition = self.shape.partition(of: token)
         let leaf = self.shape.leaf(of: token)
         guard leaf < self.nextLeaves[partition] else { return }
@@ -72,7 +72,7 @@ package struct MerkleForest: Sendable {
     }
 
     /// Marks all partitions as ready and empty. Call this only for a newly created store.
-    package mutating func markEmpty() {
+    public mutating func markEmpty() {
         for partition in self.trees.indices {
             self.replace(partition, by: nil)
             self.nextLeaves[partition] = Self.ready
@@ -80,7 +80,7 @@ package struct MerkleForest: Sendable {
     }
 
     /// Frees the tree of `partition`, which becomes unbuilt.
-    package mutating func drop(_ partition: Int) {
+    public mutating func drop(_ partition: Int) {
         guard self.trees.indices.contains(partition) else { return }
         self.replace(partition, by: nil)
         self.nextLeaves[partition] = Self.unbuilt
@@ -89,7 +89,7 @@ package struct MerkleForest: Sendable {
     // MARK: - Building
 
     /// Discards any existing tree of `partition`, and starts building it from the first leaf.
-    package mutating func beginBuild(_ partition: Int) {
+    public mutating func beginBuild(_ partition: Int) {
         precondition(self.trees.indices.contains(partition), "partition \(partition) of \(self.trees.count)")
         self.replace(partition, by: nil)
         self.nextLeaves[partition] = 0
@@ -99,7 +99,7 @@ package struct MerkleForest: Sendable {
     ///
     /// `leaves` must begin at `nextLeaf`. Changes that the scan saw must be reported before this call, and all others
     /// after it. If this throws, nothing has changed.
-    package mutating func onScanned(
+    public mutating func onScanned(
         _ partition: Int, leaves: Range<Int>, objects: [ScannedObject]
     ) throws(MerkleError) {
         guard case .building(let next) = self.state(of: partition) else { throw .notBuilt(partition: partition) }
@@ -116,7 +116,7 @@ package struct MerkleForest: Sendable {
     ///
     /// Scans and changes must be ordered as for `onScanned`. Corrections are counted in `leavesCorrected`.
     @discardableResult
-    package mutating func rebuildLeaf(
+    public mutating func rebuildLeaf(
         _ partition: Int, leaf: Int, objects: [ScannedObject]
     ) throws(MerkleError) -> Bool {
         guard self.trees.indices.contains(partition), leaf >= 0, leaf < self.nextLeaves[partition] else {
@@ -140,7 +140,7 @@ package struct MerkleForest: Sendable {
     // MARK: - Queries
 
     /// The build state of `partition`. An out-of-range index is reported as unbuilt.
-    package func state(of partition: Int) -> PartitionState {
+    public func state(of partition: Int) -> PartitionState {
         guard self.trees.indices.contains(partition) else { return .unbuilt }
         switch self.nextLeaves[partition] {
         case Self.unbuilt: return .unbuilt
@@ -150,11 +150,11 @@ package struct MerkleForest: Sendable {
     }
 
     /// True if the tree of `partition` may be compared.
-    package func isReady(_ partition: Int) -> Bool { self.state(of: partition) == .ready }
+    public func isReady(_ partition: Int) -> Bool { self.state(of: partition) == .ready }
 
     /// The tree of `partition`, or nil unless it is ready. The result shares storage with the forest. Do not keep it,
     /// because the next change would then copy the tree.
-    package func tree(of partition: Int) -> MerkleTree? {
+    public func tree(of partition: Int) -> MerkleTree? {
         guard self.isReady(partition) else { return nil }
         var tree = self.trees[partition] ?? MerkleTree()
         for change in self.pending where change.partition == partition { tree.add(change.delta, to: change.leaf) }
@@ -162,23 +162,23 @@ package struct MerkleForest: Sendable {
     }
 
     /// The root of `partition`; nil unless it is ready.
-    package func root(of partition: Int) -> UInt64? {
+    public func root(of partition: Int) -> UInt64? {
         guard self.isReady(partition) else { return nil }
         return self.pending.reduce(self.trees[partition]?.root ?? 0) { $1.partition == partition ? $0 &+ $1.delta : $0 }
     }
 
     /// The 32 inner hashes of `partition`, or nil unless it is ready.
-    package func inners(of partition: Int) -> [UInt64]? { self.tree(of: partition)?.inners }
+    public func inners(of partition: Int) -> [UInt64]? { self.tree(of: partition)?.inners }
 
     /// The 32 leaves under the inner node `inner` (0 to 31). Nil if the partition is not ready or `inner` is out of
     /// range.
-    package func leaves(of partition: Int, under inner: Int) -> [UInt64]? {
+    public func leaves(of partition: Int, under inner: Int) -> [UInt64]? {
         guard (0..<MerkleShape.fanOut).contains(inner) else { return nil }
         return self.tree(of: partition)?.leaves(under: inner)
     }
 
     /// The memory used by all trees, in bytes, excluding the fixed ten bytes per partition. O(Q).
-    package var treeBytes: Int { self.trees.reduce(0) { $0 + ($1?.bytes ?? 0) } }
+    public var treeBytes: Int { self.trees.reduce(0) { $0 + ($1?.bytes ?? 0) } }
 
     // MARK: - Helpers
 

@@ -1,7 +1,7 @@
-package import GyreBase
+public import GyreBase
 
 /// The errors of this module.
-package enum MerkleError: Error, Equatable, Sendable {
+public enum MerkleError: Error, Equatable, Sendable {
     /// The partition count is out of range or not a power of two.
     case invalidPartitionCount(Int, allowed: ClosedRange<Int>)
     /// A scan arrived for a partition that is not being built, or a leaf is rebuilt that was never built.
@@ -17,22 +17,22 @@ package enum MerkleError: Error, Equatable, Sendable {
 ///
 /// A leaf is a range of tokens, and thus a contiguous range on disk. A tree has three levels: a root, 32 inner nodes,
 /// and 32 leaves under each inner node.
-package struct MerkleShape: Hashable, Sendable {
+public struct MerkleShape: Hashable, Sendable {
     /// Leaves of one partition.
-    package static let leavesPerPartition = 1_024
+    public static let leavesPerPartition = 1_024
     /// The number of children of the root and of each inner node.
-    package static let fanOut = 32
+    public static let fanOut = 32
     /// The valid partition counts, which are the same as for the ring.
-    package static let partitionCountRange = 8...65_536
+    public static let partitionCountRange = 8...65_536
 
     private static let leafBits = 10
 
     /// Q, the number of partitions. It is a power of two.
-    package let partitionCount: Int
+    public let partitionCount: Int
     private let partitionBits: Int
 
     /// Throws unless `partitionCount` is a power of two in `partitionCountRange`.
-    package init(partitionCount: Int) throws(MerkleError) {
+    public init(partitionCount: Int) throws(MerkleError) {
         guard Self.partitionCountRange.contains(partitionCount), partitionCount.nonzeroBitCount == 1 else {
             throw .invalidPartitionCount(partitionCount, allowed: Self.partitionCountRange)
         }
@@ -41,17 +41,17 @@ package struct MerkleShape: Hashable, Sendable {
     }
 
     /// The partition of `token`, 0 to Q − 1; the same as the ring's.
-    package func partition(of token: Token) -> Int {
+    public func partition(of token: Token) -> Int {
         Int(truncatingIfNeeded: token.rawValue >> UInt64(64 - self.partitionBits))
     }
 
     /// The leaf of `token` within its partition, 0 to 1,023.
-    package func leaf(of token: Token) -> Int {
+    public func leaf(of token: Token) -> Int {
         Int(truncatingIfNeeded: (token.rawValue << UInt64(self.partitionBits)) >> UInt64(64 - Self.leafBits))
     }
 
     /// The leaves that contain `tokens`, for each partition in ascending order.
-    package func leaves(covering tokens: ClosedRange<Token>) -> [(partition: Int, leaves: Range<Int>)] {
+    public func leaves(covering tokens: ClosedRange<Token>) -> [(partition: Int, leaves: Range<Int>)] {
         let first = self.partition(of: tokens.lowerBound)
         let last = self.partition(of: tokens.upperBound)
         return (first...last).map { partition in
@@ -62,7 +62,7 @@ package struct MerkleShape: Hashable, Sendable {
     }
 
     /// The closed range of tokens that `leaves` of `partition` cover. `leaves` must not be empty.
-    package func tokens(
+    public func tokens(
         of partition: Int, leaves: Range<Int> = 0..<MerkleShape.leavesPerPartition
     ) -> ClosedRange<Token> {
         precondition((0..<self.partitionCount).contains(partition), "partition \(partition) of \(self.partitionCount)")
@@ -83,7 +83,7 @@ package struct MerkleShape: Hashable, Sendable {
 ///
 /// The salt is derived from the cluster's name, so members need not exchange it. It prevents precomputed collisions
 /// that work against every cluster. It is not secret from anyone who knows the name.
-package struct MerkleSalt: Hashable, Sendable {
+public struct MerkleSalt: Hashable, Sendable {
     // Both seeds are part of the frozen checkpoint format: "GYRESALT" and "GYREMARK" in ASCII.
     private static let nameSeed: UInt64 = 0x4759_5245_5341_4C54
     private static let fingerprintSeed: UInt64 = 0x4759_5245_4D41_524B
@@ -91,18 +91,18 @@ package struct MerkleSalt: Hashable, Sendable {
     private let rawValue: UInt64
 
     /// The salt of the cluster called `cluster`.
-    package init(cluster: String) { self.rawValue = StableHash.xxh3(cluster, seed: Self.nameSeed) }
+    public init(cluster: String) { self.rawValue = StableHash.xxh3(cluster, seed: Self.nameSeed) }
 
     /// A hash of the salt. It is stored in checkpoints, so that a checkpoint from another cluster is rejected.
-    package var fingerprint: UInt64 { StableHash.xxh3(self.rawValue, seed: Self.fingerprintSeed) }
+    public var fingerprint: UInt64 { StableHash.xxh3(self.rawValue, seed: Self.fingerprintSeed) }
 
     /// The value that an object with this token and digest adds to its leaf.
-    package func element(_ token: Token, digest: UInt64) -> UInt64 {
+    public func element(_ token: Token, digest: UInt64) -> UInt64 {
         StableHash.xxh3(token.rawValue, digest, seed: self.rawValue)
     }
 
     /// Like `element(_:digest:)`, but returns 0 for an absent object, whose digest is nil.
-    package func element(_ token: Token, digest: UInt64?) -> UInt64 {
+    public func element(_ token: Token, digest: UInt64?) -> UInt64 {
         guard let digest else { return 0 }
         return self.element(token, digest: digest)
     }

@@ -6,11 +6,11 @@
 /// In a classic Merkle tree, a node is a hash of its children. Salted 64-bit sums are weaker. They protect against
 /// accidental collisions and outsiders, and are not meant to do more (docs/internals/repair.md#merkle-trees). A tree
 /// takes 8,456 bytes in one allocation.
-package struct MerkleTree: Equatable, Sendable {
+public struct MerkleTree: Equatable, Sendable {
     /// The number of nodes in a tree.
-    package static let wordCount = 1 + MerkleShape.fanOut + MerkleShape.leavesPerPartition
+    public static let wordCount = 1 + MerkleShape.fanOut + MerkleShape.leavesPerPartition
     /// The memory budget of one tree: 16 bytes per leaf.
-    package static let bytesMax = 16 * MerkleShape.leavesPerPartition
+    public static let bytesMax = 16 * MerkleShape.leavesPerPartition
 
     private static let leavesStart = 1 + MerkleShape.fanOut
     /// The size of a Swift array's header.
@@ -20,48 +20,48 @@ package struct MerkleTree: Equatable, Sendable {
     private var words: [UInt64]
 
     /// The tree of an empty partition: all words are 0.
-    package init() { self.words = [UInt64](repeating: 0, count: Self.wordCount) }
+    public init() { self.words = [UInt64](repeating: 0, count: Self.wordCount) }
 
     /// Builds a tree from the sums of its leaves, of which there must be exactly 1,024.
-    package init(leaves: [UInt64]) {
+    public init(leaves: [UInt64]) {
         precondition(leaves.count == MerkleShape.leavesPerPartition, "\(leaves.count) leaves")
         self.init()
         for (leaf, sum) in leaves.enumerated() where sum != 0 { self.add(sum, to: leaf) }
     }
 
     /// The sum of all leaves, which is 0 for an empty partition.
-    package var root: UInt64 { self.words[0] }
+    public var root: UInt64 { self.words[0] }
 
     /// The 32 sums below the root.
-    package var inners: [UInt64] { Array(self.words[1..<Self.leavesStart]) }
+    public var inners: [UInt64] { Array(self.words[1..<Self.leavesStart]) }
 
     /// All 1,024 leaves.
-    package var leaves: [UInt64] { Array(self.words[Self.leavesStart...]) }
+    public var leaves: [UInt64] { Array(self.words[Self.leavesStart...]) }
 
     /// The number of nonzero leaves, which approximates the number of leaves that have objects.
-    package var filledLeafCount: Int { self.root == 0 ? 0 : self.words[Self.leavesStart...].count { $0 != 0 } }
+    public var filledLeafCount: Int { self.root == 0 ? 0 : self.words[Self.leavesStart...].count { $0 != 0 } }
 
     /// The 32 leaves under `inner` (0 to 31).
-    package func leaves(under inner: Int) -> [UInt64] {
+    public func leaves(under inner: Int) -> [UInt64] {
         precondition((0..<MerkleShape.fanOut).contains(inner), "inner \(inner)")
         let start = Self.leavesStart + inner * MerkleShape.fanOut
         return Array(self.words[start..<start + MerkleShape.fanOut])
     }
 
     /// The sum of one leaf (0 to 1,023).
-    package func leaf(_ leaf: Int) -> UInt64 {
+    public func leaf(_ leaf: Int) -> UInt64 {
         precondition((0..<MerkleShape.leavesPerPartition).contains(leaf), "leaf \(leaf)")
         return self.words[Self.leavesStart + leaf]
     }
 
     /// Replaces one object's hash (`MerkleSalt.element`) in `leaf`. The hash of an absent object is 0. O(1).
-    package mutating func replace(_ leaf: Int, old: UInt64, new: UInt64) { self.add(new &- old, to: leaf) }
+    public mutating func replace(_ leaf: Int, old: UInt64, new: UInt64) { self.add(new &- old, to: leaf) }
 
     /// Sets the sum of `leaf` to the result of a scan. O(1).
-    package mutating func set(_ leaf: Int, to sum: UInt64) { self.add(sum &- self.leaf(leaf), to: leaf) }
+    public mutating func set(_ leaf: Int, to sum: UInt64) { self.add(sum &- self.leaf(leaf), to: leaf) }
 
     /// Adds `delta` to `leaf` and its ancestors, modulo 2^64.
-    package mutating func add(_ delta: UInt64, to leaf: Int) {
+    public mutating func add(_ delta: UInt64, to leaf: Int) {
         precondition((0..<MerkleShape.leavesPerPartition).contains(leaf), "leaf \(leaf)")
         self.words[Self.leavesStart + leaf] &+= delta
         self.words[1 + leaf / MerkleShape.fanOut] &+= delta
@@ -69,5 +69,5 @@ package struct MerkleTree: Equatable, Sendable {
     }
 
     /// The memory that this tree uses, in bytes. It is at most `bytesMax`.
-    package var bytes: Int { Self.arrayHeadBytes + self.words.capacity * MemoryLayout<UInt64>.stride }
+    public var bytes: Int { Self.arrayHeadBytes + self.words.capacity * MemoryLayout<UInt64>.stride }
 }

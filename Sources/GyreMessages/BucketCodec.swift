@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 import NIOCore
 
 /// The encoding of bucket properties, on the wire and on disk. See docs/internals/storage-format.md for the layout.
@@ -16,7 +16,7 @@ extension BucketProperties {
     }
 
     /// Appends a flag byte with one bit for each property that is set, followed by those properties in bit order.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         var flags: UInt8 = 0
         if self.reads != .standard { flags |= Flag.reads }
         if self.writes != .standard { flags |= Flag.writes }
@@ -37,7 +37,7 @@ extension BucketProperties {
     }
 
     /// Reads what `encode` wrote. Throws on any other encoding.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         self.init()
         let flags = try buffer.readFixed(as: UInt8.self)
         if flags & Flag.reads != 0 { self.reads = try Self.size(decoding: &buffer) }
@@ -72,10 +72,10 @@ extension BucketProperties {
 
 extension BucketName {
     /// Appends the name with a length prefix.
-    package func encode(into buffer: inout ByteWriter) { buffer.writeCounted(self.bytes) }
+    public func encode(into buffer: inout ByteWriter) { buffer.writeCounted(self.bytes) }
 
     /// Reads what `encode` wrote; refuses an empty or too long name.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let bytes = try buffer.readCounted(bytesMax: ObjectName.bucketBytesMax)
         do { try self.init(bytes) } catch { throw .invalid(field: "bucket name") }
     }
@@ -83,13 +83,13 @@ extension BucketName {
 
 extension BucketRecord: GossipedRecord {
     /// The minimum encoded size of a record: a one-byte name, the counter, the node and the flags.
-    package static let encodedBytesMin = 2 + 1 + 8 + 1
+    public static let encodedBytesMin = 2 + 1 + 8 + 1
     /// The error for records that are not sorted by name.
-    package static let disorder = DecodeError.invalid(field: "bucket order")
+    public static let disorder = DecodeError.invalid(field: "bucket order")
 
     /// Appends the name, the version and the properties. If `hasPropertyVersions` is true, an empty name is written
     /// first to mark the longer layout. No real bucket has an empty name.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         if self.hasPropertyVersions {
             buffer.writeVarint(0)
             self.name.encode(into: &buffer)
@@ -102,7 +102,7 @@ extension BucketRecord: GossipedRecord {
     }
 
     /// Reads what `encode` wrote.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let bytes = try buffer.readCounted(bytesMax: ObjectName.bucketBytesMax)
         if bytes.readableBytes == 0 {
             self = try Self.withPropertyVersions(decoding: &buffer)
@@ -151,7 +151,7 @@ extension QuorumSize {
     }
 
     /// Appends the kind, followed by the number for `count`.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         switch self {
         case .standard: buffer.writeInteger(Kind.standard)
         case .one: buffer.writeInteger(Kind.one)
@@ -165,7 +165,7 @@ extension QuorumSize {
     }
 
     /// Reads what `encode` wrote. The node validates the count later.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         switch try buffer.readFixed(as: UInt8.self) {
         case Kind.standard: self = .standard
         case Kind.one: self = .one

@@ -1,13 +1,13 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// The name of a bucket: 1 to 255 opaque bytes.
-package struct BucketName: Hashable, Comparable, Sendable {
-    package let bytes: ByteBuffer
+public struct BucketName: Hashable, Comparable, Sendable {
+    public let bytes: ByteBuffer
 
     /// Checks the length and copies `bytes`, so that a stored name does not retain the message that contained it.
     /// Throws `ObjectNameError.bucket`.
-    package init(_ bytes: ByteBuffer) throws(ObjectNameError) {
+    public init(_ bytes: ByteBuffer) throws(ObjectNameError) {
         guard (1...ObjectName.bucketBytesMax).contains(bytes.readableBytes) else {
             throw .bucket(bytes: bytes.readableBytes, bytesMax: ObjectName.bucketBytesMax)
         }
@@ -15,12 +15,12 @@ package struct BucketName: Hashable, Comparable, Sendable {
     }
 
     /// The buckets of the 16 Redis databases.
-    package static let redisDatabases = (0...15).map { Self(checked: $0 == 0 ? "redis" : "redis:\($0)") }
+    public static let redisDatabases = (0...15).map { Self(checked: $0 == 0 ? "redis" : "redis:\($0)") }
 
     private init(checked name: String) { self.bytes = ByteBuffer(string: name) }
 
     /// Whether `bytes` name a Redis database: `redis`, or `redis:1` to `redis:15`. Does not allocate.
-    package static func isRedisDatabase(_ bytes: ByteBuffer) -> Bool {
+    public static func isRedisDatabase(_ bytes: ByteBuffer) -> Bool {
         guard (5...8).contains(bytes.readableBytes) else { return false }
         return bytes.withUnsafeReadableBytes { name in
             // The hexadecimal digits are "redi".
@@ -34,13 +34,13 @@ package struct BucketName: Hashable, Comparable, Sendable {
     }
 
     /// Compares names bytewise.
-    package static func < (a: Self, b: Self) -> Bool {
+    public static func < (a: Self, b: Self) -> Bool {
         a.bytes.readableBytesView.lexicographicallyPrecedes(b.bytes.readableBytesView)
     }
 }
 
 /// What a get returns when a key has several siblings.
-package enum SiblingRule: UInt8, Hashable, Sendable {
+public enum SiblingRule: UInt8, Hashable, Sendable {
     // On the wire and on disk; never renumber.
     /// All siblings (`conflicts=siblings`).
     case showAll = 1
@@ -49,40 +49,40 @@ package enum SiblingRule: UInt8, Hashable, Sendable {
 
     /// The default rule of a bucket. It is `lastWriteWins` for Redis databases (`redis` and `redis:1` to `redis:15`),
     /// whose clients cannot handle siblings, and `showAll` for all other buckets.
-    package static func standard(of bucket: ByteBuffer) -> SiblingRule {
+    public static func standard(of bucket: ByteBuffer) -> SiblingRule {
         BucketName.isRedisDatabase(bucket) ? .lastWriteWins : .showAll
     }
 }
 
 /// The settings in which a bucket overrides the defaults of the cluster. All of them are optional.
-package struct BucketProperties: Hashable, Sendable {
+public struct BucketProperties: Hashable, Sendable {
     /// The default R for gets; `standard` if not set.
-    package var reads = QuorumSize.standard
+    public var reads = QuorumSize.standard
     /// The default W for puts and deletes; `standard` if not set.
-    package var writes = QuorumSize.standard
+    public var writes = QuorumSize.standard
     /// The default PR for gets; `standard` if not set, which requires no primary.
-    package var primaryReads = QuorumSize.standard
+    public var primaryReads = QuorumSize.standard
     /// The default PW for puts; `standard` if not set, which requires no primary.
-    package var primaryWrites = QuorumSize.standard
+    public var primaryWrites = QuorumSize.standard
     /// What a get returns for siblings; nil if not set, which means `SiblingRule.standard`.
-    package var siblings: SiblingRule?
+    public var siblings: SiblingRule?
     /// The default TTL for puts in milliseconds, at least 1; nil for no expiry.
-    package var timeToLiveMilliseconds: UInt64?
+    public var timeToLiveMilliseconds: UInt64?
     /// Whether fallbacks may replace primaries; nil if not set, which means true unless `strict-redis` applies.
-    package var sloppy: Bool?
+    public var sloppy: Bool?
     /// The only region that may write to the bucket; nil if all regions may.
-    package var home: BucketHome?
+    public var home: BucketHome?
 
-    package init() {}
+    public init() {}
 
     /// Whether no property is set.
-    package var isEmpty: Bool { self == BucketProperties() }
+    public var isEmpty: Bool { self == BucketProperties() }
 
     /// Whether fallbacks count towards a quorum (sloppy quorum), unless a request asks for primaries.
-    package var allowsFallbacks: Bool { self.sloppy ?? true }
+    public var allowsFallbacks: Bool { self.sloppy ?? true }
 
     /// Sets or unsets one property. `replicas` is not stored, and is only validated by the node.
-    package mutating func apply(_ change: BucketChange) {
+    public mutating func apply(_ change: BucketChange) {
         switch change {
         case .replicas: break
         case .reads(let size): self.reads = size
@@ -98,7 +98,7 @@ package struct BucketProperties: Hashable, Sendable {
 }
 
 /// One property to be set, or unset with `standard` or nil.
-package enum BucketChange: Hashable, Sendable {
+public enum BucketChange: Hashable, Sendable {
     /// N. A node refuses any value other than the cluster's N.
     case replicas(UInt8)
     /// R.
@@ -120,13 +120,13 @@ package enum BucketChange: Hashable, Sendable {
     case home(BucketHome?)
 
     /// The maximum number of changes in one request.
-    package static let countMax = 32
+    public static let countMax = 32
 }
 
 /// The records of some buckets, and the defaults for properties that are not set.
-package struct BucketReport: Hashable, Sendable {
+public struct BucketReport: Hashable, Sendable {
     /// The R and W that a bucket has unless its properties set them.
-    package func standardQuorums(of bucket: ByteBuffer) -> (reads: Int, writes: Int) {
+    public func standardQuorums(of bucket: ByteBuffer) -> (reads: Int, writes: Int) {
         let replicas = Int(self.replicas)
         return (
             reads: QuorumSize.standard(Int(self.reads), in: bucket, replicas: replicas),
@@ -135,22 +135,22 @@ package struct BucketReport: Hashable, Sendable {
     }
 
     /// N, the same for all buckets.
-    package var replicas: UInt8
+    public var replicas: UInt8
     /// The answering node's default R, for buckets that do not set one.
-    package var reads: UInt8
+    public var reads: UInt8
     /// The answering node's default W, for buckets that do not set one.
-    package var writes: UInt8
+    public var writes: UInt8
     /// The requested buckets, sorted by name.
-    package var buckets: [BucketRecord]
+    public var buckets: [BucketRecord]
     /// One entry for each of `buckets`, in the same order.
-    package var strictness: [BucketStrictness]
+    public var strictness: [BucketStrictness]
 
     /// The entry of `strictness` for one of `buckets`, if the node sent any.
-    package func strictness(of name: BucketName) -> BucketStrictness? {
+    public func strictness(of name: BucketName) -> BucketStrictness? {
         zip(self.buckets, self.strictness).first { $0.0.name == name }?.1
     }
 
-    package init(
+    public init(
         replicas: UInt8, reads: UInt8, writes: UInt8, buckets: [BucketRecord], strictness: [BucketStrictness] = []
     ) {
         self.strictness = strictness
@@ -162,4 +162,4 @@ package struct BucketReport: Hashable, Sendable {
 }
 
 /// The gossip message that replicates bucket properties.
-package typealias BucketMessage = GossipMessage<BucketRecord>
+public typealias BucketMessage = GossipMessage<BucketRecord>

@@ -1,37 +1,37 @@
-package import GyreBase
+public import GyreBase
 import NIOCore
 
 /// The version of a change to a bucket. Versions are ordered by counter and then by node.
-package struct BucketVersion: Hashable, Comparable, Sendable {
+public struct BucketVersion: Hashable, Comparable, Sendable {
     /// One more than the counter of the record that the change replaced; 0 if no property was ever set.
-    package let counter: UInt64
+    public let counter: UInt64
     /// The node that accepted the change.
-    package let node: NodeID
+    public let node: NodeID
 
-    package init(counter: UInt64, node: NodeID) {
+    public init(counter: UInt64, node: NodeID) {
         self.counter = counter
         self.node = node
     }
 
     /// Later versions are greater.
-    package static func < (a: Self, b: Self) -> Bool { (a.counter, a.node) < (b.counter, b.node) }
+    public static func < (a: Self, b: Self) -> Bool { (a.counter, a.node) < (b.counter, b.node) }
 }
 
 /// The properties of one bucket, each with the version of its last change.
 ///
 /// A bucket whose properties were reset keeps an empty record, because an older one could otherwise come back.
-package struct BucketRecord: Hashable, Sendable {
-    package let name: BucketName
-    package private(set) var properties: BucketProperties
+public struct BucketRecord: Hashable, Sendable {
+    public let name: BucketName
+    public private(set) var properties: BucketProperties
     /// One version for each `BucketProperties.Key`, in the order of the keys.
     private(set) var versions: [BucketVersion]
 
     /// The hard limit on records in a table or a message. Requests to add a record are refused at a lower limit, but
     /// merging the tables of two nodes can exceed that lower limit.
-    package static let countMax = 4_096
+    public static let countMax = 4_096
 
     /// A record in which all properties, whether set or not, have the same version.
-    package init(name: BucketName, properties: BucketProperties, version: BucketVersion) {
+    public init(name: BucketName, properties: BucketProperties, version: BucketVersion) {
         let versions = BucketProperties.Key.allCases.map { _ in version }
         self.init(name: name, properties: properties, versions: versions)
     }
@@ -44,24 +44,24 @@ package struct BucketRecord: Hashable, Sendable {
     }
 
     /// The version of the latest change.
-    package var version: BucketVersion { self.versions.reduce(self.versions[0]) { max($0, $1) } }
+    public var version: BucketVersion { self.versions.reduce(self.versions[0]) { max($0, $1) } }
 
     /// Whether all properties were reset.
-    package var isRemoved: Bool { self.properties.isEmpty }
+    public var isRemoved: Bool { self.properties.isEmpty }
 
     /// Whether the properties have different versions.
-    package var hasPropertyVersions: Bool { self.versions.contains { $0 != self.versions[0] } }
+    public var hasPropertyVersions: Bool { self.versions.contains { $0 != self.versions[0] } }
 
     /// The record for clients, in which all properties have the version of the latest change.
-    package var withoutPropertyVersions: BucketRecord {
+    public var withoutPropertyVersions: BucketRecord {
         BucketRecord(name: self.name, properties: self.properties, version: self.version)
     }
 
     /// Whether `home` is the only property that is set, as after a link for most Redis databases.
-    package var hasOnlyHome: Bool { self.properties.home != nil && self.withoutHome.isRemoved }
+    public var hasOnlyHome: Bool { self.properties.home != nil && self.withoutHome.isRemoved }
 
     /// A copy without the `home` property, for backups.
-    package var withoutHome: BucketRecord {
+    public var withoutHome: BucketRecord {
         var record = self
         record.properties.home = nil
         return record
@@ -69,7 +69,7 @@ package struct BucketRecord: Hashable, Sendable {
 
     /// Returns the record with the new `properties`. Only properties whose value changes get the new `version`, so
     /// setting a property to its current value cannot undo a concurrent change.
-    package func changed(to properties: BucketProperties, version: BucketVersion) -> BucketRecord {
+    public func changed(to properties: BucketProperties, version: BucketVersion) -> BucketRecord {
         var record = self
         record.properties = properties
         for key in BucketProperties.Key.allCases where properties.only(key) != self.properties.only(key) {
@@ -79,7 +79,7 @@ package struct BucketRecord: Hashable, Sendable {
     }
 
     /// Takes each property from the record that has its later version. Commutative, associative and idempotent.
-    package func merged(with other: BucketRecord) -> BucketRecord {
+    public func merged(with other: BucketRecord) -> BucketRecord {
         if self == other { return self }
         var record = self
         for key in BucketProperties.Key.allCases where self.loses(key, to: other) {

@@ -1,10 +1,10 @@
-package import GyreBase
-package import GyreCausality
+public import GyreBase
+public import GyreCausality
 
 /// An acknowledged write, as it is reported to blocked clients and keyspace notifications.
-package struct Change: Hashable, Sendable {
+public struct Change: Hashable, Sendable {
     /// What the write did.
-    package enum Kind: Hashable, Sendable {
+    public enum Kind: Hashable, Sendable {
         /// Stored a value.
         case set(hasTTL: Bool)
         /// Added to a counter.
@@ -15,12 +15,12 @@ package struct Change: Hashable, Sendable {
         case deleted
     }
 
-    package let id: RequestID
-    package let name: ObjectName
-    package let kind: Kind
+    public let id: RequestID
+    public let name: ObjectName
+    public let kind: Kind
 
     /// Describes the effect of `write`.
-    package init(_ write: WriteRequest) {
+    public init(_ write: WriteRequest) {
         (self.id, self.name) = (write.id, write.name)
         guard case .put(let put) = write, !put.metadata.isEnding else {
             self.kind = .deleted
@@ -32,7 +32,7 @@ package struct Change: Hashable, Sendable {
     }
 
     /// Describes a write that came from another region. `version` is the latest version of the key, if there is one.
-    package init(received version: Version?, of name: ObjectName) {
+    public init(received version: Version?, of name: ObjectName) {
         (self.id, self.name) = (RequestID(client: 0, sequence: 0), name)
         guard let version, !version.isEnded else {
             self.kind = .deleted
@@ -42,10 +42,10 @@ package struct Change: Hashable, Sendable {
     }
 
     /// Whether a put with this metadata may add an element that a blocked client is waiting for.
-    package static func mayUnblock(_ metadata: VersionMetadata) -> Bool { Collection.Kind(metadata)?.isQueue ?? false }
+    public static func mayUnblock(_ metadata: VersionMetadata) -> Bool { Collection.Kind(metadata)?.isQueue ?? false }
 }
 
 extension Collection.Kind {
     /// Whether clients can block until a collection of this type has a member.
-    package var isQueue: Bool { self == .list || self == .sorted }
+    public var isQueue: Bool { self == .list || self == .sorted }
 }

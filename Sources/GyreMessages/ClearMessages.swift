@@ -1,27 +1,27 @@
-package import GyreCausality
-package import NIOCore
+public import GyreCausality
+public import NIOCore
 
 /// A request to delete the keys that a bucket had at a given moment, within one range of the ring.
 ///
 /// Each request surveys or deletes one page. The response gives the position of the next page, which any node can handle.
-package struct ClearRequest: Hashable, Sendable {
-    package var bucket: ByteBuffer
+public struct ClearRequest: Hashable, Sendable {
+    public var bucket: ByteBuffer
     /// Only keys that begin with these bytes, at most `ObjectName.keyBytesMax`.
-    package var prefix: ByteBuffer
+    public var prefix: ByteBuffer
     /// Values that were written after this moment are kept.
-    package var moment: Moment
+    public var moment: Moment
     /// The start of the range.
-    package var from: ListPosition
+    public var from: ListPosition
     /// The exclusive end of the range; nil for the end of the ring.
-    package var end: ListPosition?
+    public var end: ListPosition?
     /// Whether the page only reports the authors of its keys. This requires an exact moment.
-    package var isSurvey = false
+    public var isSurvey = false
     /// If set, only the keys that it includes are deleted. It cannot be encoded, so the node that receives the request
     /// from its Redis layer processes the page itself.
-    package var filter: KeyFilter?
+    public var filter: KeyFilter?
 
     /// By default, the range is the whole ring.
-    package init(
+    public init(
         bucket: ByteBuffer, prefix: ByteBuffer = ByteBuffer(), moment: Moment, from: ListPosition = .start,
         end: ListPosition? = nil, filter: KeyFilter? = nil
     ) {
@@ -35,27 +35,27 @@ package struct ClearRequest: Hashable, Sendable {
 }
 
 /// Selects keys by a rule that the node does not know, such as the hash slots of Redis Cluster.
-package final class KeyFilter: Hashable, Sendable {
-    package let includes: @Sendable (_ key: ByteBuffer) -> Bool
+public final class KeyFilter: Hashable, Sendable {
+    public let includes: @Sendable (_ key: ByteBuffer) -> Bool
 
-    package init(_ includes: @escaping @Sendable (_ key: ByteBuffer) -> Bool) { self.includes = includes }
+    public init(_ includes: @escaping @Sendable (_ key: ByteBuffer) -> Bool) { self.includes = includes }
 
-    package static func == (left: KeyFilter, right: KeyFilter) -> Bool { left === right }
+    public static func == (left: KeyFilter, right: KeyFilter) -> Bool { left === right }
 
-    package func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
+    public func hash(into hasher: inout Hasher) { hasher.combine(ObjectIdentifier(self)) }
 }
 
 /// The result of clearing one page.
-package struct ClearedKeys: Hashable, Sendable {
+public struct ClearedKeys: Hashable, Sendable {
     /// The number of keys whose values from before `ClearRequest.moment` were deleted.
-    package var deleted: UInt64
+    public var deleted: UInt64
     /// The start of the next page; nil if the range is finished. It never moves past a key whose delete failed.
-    package var next: ListPosition?
+    public var next: ListPosition?
 
     /// For a survey, the union of the contexts of the page's live keys.
-    package var authors: VersionVector
+    public var authors: VersionVector
 
-    package init(deleted: UInt64, next: ListPosition?, authors: VersionVector = VersionVector()) {
+    public init(deleted: UInt64, next: ListPosition?, authors: VersionVector = VersionVector()) {
         self.deleted = deleted
         self.next = next
         self.authors = authors
@@ -64,12 +64,12 @@ package struct ClearedKeys: Hashable, Sendable {
 
 extension AdminRequest {
     /// Requests an exact cutoff. A cluster that has not adopted the current format returns one that is not exact.
-    package static var exactMoment: AdminRequest { .moment(after: nil, isExact: true) }
+    public static var exactMoment: AdminRequest { .moment(after: nil, isExact: true) }
 }
 
 extension Failure {
     /// The refusal of a clear whose cutoff would exceed `Moment.authorsMax`.
-    package static let tooManyAuthors = Failure.badRequest(
+    public static let tooManyAuthors = Failure.badRequest(
         "the keys were written under more than \(Moment.authorsMax) author IDs; "
             + "delete them in parts with 'gyre delete --prefix'")
 }
@@ -80,9 +80,9 @@ extension Failure {
 /// waiting, the remaining range is split in half, so that a large bucket is soon spread over all nodes.
 ///
 /// With an exact moment, it walks twice. The first walk is the survey, which completes the moment and deletes nothing.
-package struct ClearWalk: Sendable {
+public struct ClearWalk: Sendable {
     /// The maximum number of pages in flight.
-    package static let pagesMax = 8
+    public static let pagesMax = 8
 
     private var waiting: [ClearRequest] = []
     private var underWay = 0
@@ -93,12 +93,12 @@ package struct ClearWalk: Sendable {
     private var occupied: Set<ByteBuffer> = []
     private var authors = VersionVector()
     /// Whether the survey has yet to end, in which case nothing has been deleted.
-    package private(set) var isSurveying = false
+    public private(set) var isSurveying = false
     /// Keys deleted so far.
-    package private(set) var deleted: UInt64 = 0
+    public private(set) var deleted: UInt64 = 0
 
     /// Begins with all of `buckets`.
-    package init(buckets: [ByteBuffer], prefix: ByteBuffer = ByteBuffer(), filter: KeyFilter? = nil, moment: Moment) {
+    public init(buckets: [ByteBuffer], prefix: ByteBuffer = ByteBuffer(), filter: KeyFilter? = nil, moment: Moment) {
         self.buckets = buckets.map { ClearRequest(bucket: $0, prefix: prefix, moment: moment, filter: filter) }
         self.begin(self.buckets, isSurvey: moment.isExact && !buckets.isEmpty)
     }
@@ -112,15 +112,15 @@ package struct ClearWalk: Sendable {
     }
 
     /// Whether all pages are finished.
-    package var isOver: Bool { self.waiting.isEmpty && self.underWay == 0 }
+    public var isOver: Bool { self.waiting.isEmpty && self.underWay == 0 }
 
     /// The fraction of the deletions that is finished, from 0 to 1.
-    package var share: Double {
+    public var share: Double {
         self.isSurveying ? 0 : self.size == 0 ? 1 : Double(self.size - self.left) / Double(self.size)
     }
 
     /// Returns the next page to request, or nil if `pagesMax` pages are in flight or none is waiting.
-    package mutating func next() -> ClearRequest? {
+    public mutating func next() -> ClearRequest? {
         guard self.underWay < Self.pagesMax, let request = self.waiting.popLast() else { return nil }
         self.underWay += 1
         return request
@@ -128,7 +128,7 @@ package struct ClearWalk: Sendable {
 
     /// Records the result of a page, and queues the rest of its range. Returns a failure if the clear cannot continue.
     @discardableResult
-    package mutating func take(_ page: ClearedKeys, of request: ClearRequest) -> Failure? {
+    public mutating func take(_ page: ClearedKeys, of request: ClearRequest) -> Failure? {
         self.authors.merge(page.authors)
         if request.isSurvey, self.authors.entries.count + request.moment.unissued.entries.count > Moment.authorsMax {
             return .tooManyAuthors
@@ -165,7 +165,7 @@ package struct ClearWalk: Sendable {
     }
 
     /// Queues a failed page again.
-    package mutating func giveBack(_ request: ClearRequest) {
+    public mutating func giveBack(_ request: ClearRequest) {
         self.underWay -= 1
         self.waiting.append(request)
     }

@@ -1,30 +1,30 @@
-package import GyreBase
-package import GyreCausality
-package import NIOCore
+public import GyreBase
+public import GyreCausality
+public import NIOCore
 
 /// The commit of a client's optimistic transaction. All writes are applied if no key that was read has changed.
 /// Otherwise none is.
-package struct ClientCommit: Hashable, Sendable {
+public struct ClientCommit: Hashable, Sendable {
     /// A key as the client has read it.
-    package struct Read: Hashable, Sendable {
-        package let name: ObjectName
-        package let version: KeyVersion
+    public struct Read: Hashable, Sendable {
+        public let name: ObjectName
+        public let version: KeyVersion
 
-        package init(_ name: ObjectName, version: KeyVersion) { (self.name, self.version) = (name, version) }
+        public init(_ name: ObjectName, version: KeyVersion) { (self.name, self.version) = (name, version) }
     }
 
     /// A put or a delete, which replaces all siblings.
-    package struct Write: Hashable, Sendable {
-        package let name: ObjectName
+    public struct Write: Hashable, Sendable {
+        public let name: ObjectName
         /// Nil for a delete.
-        package let value: ByteBuffer?
-        package let metadata: VersionMetadata
+        public let value: ByteBuffer?
+        public let metadata: VersionMetadata
         /// Nil for the bucket's default TTL.
-        package var timeToLiveMilliseconds: UInt64?
+        public var timeToLiveMilliseconds: UInt64?
         /// See `PutRequest.exactExpiry`.
-        package var exactExpiry: WallTime?
+        public var exactExpiry: WallTime?
 
-        package init(
+        public init(
             _ name: ObjectName, value: ByteBuffer?, metadata: VersionMetadata = .none,
             timeToLiveMilliseconds: UInt64? = nil
         ) {
@@ -33,16 +33,16 @@ package struct ClientCommit: Hashable, Sendable {
         }
     }
 
-    package let reads: [Read]
-    package let writes: [Write]
+    public let reads: [Read]
+    public let writes: [Write]
 
-    package init(reads: [Read], writes: [Write]) { (self.reads, self.writes) = (reads, writes) }
+    public init(reads: [Read], writes: [Write]) { (self.reads, self.writes) = (reads, writes) }
 
     /// The keys of the commit. A key that is both read and written appears twice.
-    package var names: [ObjectName] { self.reads.map(\.name) + self.writes.map(\.name) }
+    public var names: [ObjectName] { self.reads.map(\.name) + self.writes.map(\.name) }
 
     /// The approximate size of the commit in bytes.
-    package var bytes: Int {
+    public var bytes: Int {
         var bytes = 0
         for name in self.names { bytes += name.bucket.readableBytes + name.key.readableBytes }
         for read in self.reads { bytes += read.version.context.entries.count * MemoryLayout<Dot>.stride }
@@ -51,7 +51,7 @@ package struct ClientCommit: Hashable, Sendable {
     }
 
     /// The equivalent gets, puts and deletes, for permission checks and the audit log.
-    package var parts: [ClientRequest] {
+    public var parts: [ClientRequest] {
         let id = RequestID(client: 0, sequence: 0)
         let gets = self.reads.map { ClientRequest.get(GetRequest(name: $0.name)) }
         let writes = self.writes.map { write -> ClientRequest in

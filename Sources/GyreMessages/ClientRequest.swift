@@ -1,30 +1,30 @@
-package import GyreBase
-package import GyreCausality
-package import NIOCore
+public import GyreBase
+public import GyreCausality
+public import NIOCore
 
 /// Identifies one client operation, so that a coordinator can answer a duplicate without executing it again.
 ///
 /// `client` is chosen at random once for each client process, and `sequence` counts that client's operations.
-package struct RequestID: Hashable, Sendable {
+public struct RequestID: Hashable, Sendable {
     /// The client, a random number.
-    package let client: UInt64
+    public let client: UInt64
     /// The operation, unique within the client.
-    package let sequence: UInt64
+    public let sequence: UInt64
 
-    package init(client: UInt64, sequence: UInt64) {
+    public init(client: UInt64, sequence: UInt64) {
         self.client = client
         self.sequence = sequence
     }
 
     // swift-format-ignore: NoLeadingUnderscores
     /// The hash function that `Dictionary` and `Set` call.
-    package func _rawHashValue(seed: Int) -> Int {
+    public func _rawHashValue(seed: Int) -> Int {
         tableHash(self.sequence, seed: tableHash(self.client, seed: seed))
     }
 }
 
 /// How many replicas an operation asks for (the R or W of Dynamo §4.5).
-package enum QuorumSize: Hashable, Sendable {
+public enum QuorumSize: Hashable, Sendable {
     /// The bucket's default, or else the cluster's.
     case standard
     /// One replica.
@@ -40,45 +40,45 @@ package enum QuorumSize: Hashable, Sendable {
 }
 
 /// A request to store a value.
-package struct PutRequest: Hashable, Sendable {
+public struct PutRequest: Hashable, Sendable {
     /// The operation, for deduplication.
-    package var id: RequestID
-    package var name: ObjectName
+    public var id: RequestID
+    public var name: ObjectName
     /// Which existing versions the put replaces.
-    package var seen: Seen
+    public var seen: Seen
     /// The value, at most the node's `valueBytesMax`.
-    package var value: ByteBuffer
+    public var value: ByteBuffer
     /// Content type and user metadata.
-    package var metadata: VersionMetadata
+    public var metadata: VersionMetadata
     /// The TTL in milliseconds; nil for the bucket's default. Without a default, the value does not expire.
-    package var timeToLiveMilliseconds: UInt64?
+    public var timeToLiveMilliseconds: UInt64?
     /// The time at which the value expires, for a write that preserves an expiry. It requires a TTL, which it
     /// overrides.
-    package var exactExpiry: WallTime?
+    public var exactExpiry: WallTime?
     /// Whether the put fails if the object already has a value.
-    package var ifAbsent: Bool
+    public var ifAbsent: Bool
     /// Whether the put is conditional. The key is read under its lock, and the put fails with `exists` unless the key
     /// has a value and `seen` covers all of its writes. The node that takes the lock clears this flag.
-    package var ifUnchanged = false
+    public var ifUnchanged = false
     /// See `WriteRequest.isDelegable`.
-    package var isDelegable = false
+    public var isDelegable = false
     /// W.
-    package var writes: QuorumSize
+    public var writes: QuorumSize
     /// PW: how many of the W replicas must be primaries. `standard` means the bucket's PW, or else none.
-    package var primaryWrites: QuorumSize
+    public var primaryWrites: QuorumSize
     /// The timestamp of the new version. A node sets it if it has read the object before writing it for a client. If it
     /// is nil, the coordinator chooses the timestamp.
-    package var time: HybridTime?
+    public var time: HybridTime?
     /// Whether the put restores data that a cluster stored before. Merges can grow a key beyond the limits for clients,
     /// so only `Siblings.siblingsDecodedMax` and `Siblings.restoredBytesMax` apply to it.
-    package var skipsClientLimits = false
+    public var skipsClientLimits = false
     /// How much of the space reserved on a full disk the put may use.
-    package var diskNeed = DiskNeed.addition
+    public var diskNeed = DiskNeed.addition
     /// The ballot of a write to a strict key. Only nodes set it.
-    package var proposal: WriteProposal?
+    public var proposal: WriteProposal?
 
     /// A put with the cluster's default quorum.
-    package init(
+    public init(
         id: RequestID, name: ObjectName, seen: Seen, value: ByteBuffer, metadata: VersionMetadata = .none,
         timeToLiveMilliseconds: UInt64? = nil, ifAbsent: Bool = false, writes: QuorumSize = .standard,
         primaryWrites: QuorumSize = .standard
@@ -96,21 +96,21 @@ package struct PutRequest: Hashable, Sendable {
 }
 
 /// A request to delete a key. It is executed as a put without a value.
-package struct DeleteRequest: Hashable, Sendable {
+public struct DeleteRequest: Hashable, Sendable {
     /// The operation, for deduplication.
-    package var id: RequestID
-    package var name: ObjectName
+    public var id: RequestID
+    public var name: ObjectName
     /// Which existing versions the delete removes.
-    package var seen: Seen
+    public var seen: Seen
     /// W.
-    package var writes: QuorumSize
+    public var writes: QuorumSize
     /// PW: how many of the W replicas must be primaries. `standard` requires none.
-    package var primaryWrites: QuorumSize
+    public var primaryWrites: QuorumSize
     /// See `WriteRequest.isDelegable`.
-    package var isDelegable = false
+    public var isDelegable = false
 
     /// A delete with the cluster's default quorum.
-    package init(
+    public init(
         id: RequestID, name: ObjectName, seen: Seen, writes: QuorumSize = .standard,
         primaryWrites: QuorumSize = .standard
     ) {
@@ -123,37 +123,37 @@ package struct DeleteRequest: Hashable, Sendable {
 }
 
 /// A request to read a key.
-package struct GetRequest: Hashable, Sendable {
-    package var name: ObjectName
+public struct GetRequest: Hashable, Sendable {
+    public var name: ObjectName
     /// R.
-    package var reads: QuorumSize
+    public var reads: QuorumSize
     /// PR: how many of the R replicas must be primaries. `standard` means the bucket's PR, or else none.
-    package var primaryReads: QuorumSize
+    public var primaryReads: QuorumSize
     /// Whether to omit the values from the response. Contexts, dots and metadata are still included.
-    package var headOnly: Bool
+    public var headOnly: Bool
     /// Locks the object at its owners under this ID until the requester has written it and released the lock. Other
     /// locking requests cannot change it in between. This field is local to the process, and is never sent on the wire.
-    package var lock: RequestID?
+    public var lock: RequestID?
     /// Whether to wait if another request has the lock. Otherwise the get fails with `exists`. Never sent on the wire.
-    package var waitsForLock = true
+    public var waitsForLock = true
     /// Whether the lock is for a conditional write, which needs a majority of the owners in every bucket. Never sent on
     /// the wire.
-    package var isForCondition = false
+    public var isForCondition = false
     /// The position up to which the reader already has the key's journal. The response contains the entries after it,
     /// or the whole journal. Nil if the reader does not support journals.
-    package var journal: JournalMark?
+    public var journal: JournalMark?
     /// Whether the answer is the record as it is stored, with its ballots and expired versions. Never on the wire.
-    package var isRaw = false
+    public var isRaw = false
     /// Whether the caller of a locked read expects to write the key. That write then resolves any *open promise*, which
     /// is a promised ballot above the stored one. A caller that writes nothing must check whether a promise is still
     /// open. Never on the wire.
-    package var expectsWrite = false
+    public var expectsWrite = false
     /// Whether the reader knows that the journal has hash fields with a TTL. The node cannot detect this itself if it
     /// reads only the journal's tail.
-    package var hasExpiringFields = false
+    public var hasExpiringFields = false
 
     /// A get with the cluster's default quorum.
-    package init(
+    public init(
         name: ObjectName, reads: QuorumSize = .standard, primaryReads: QuorumSize = .standard, headOnly: Bool = false,
         lock: RequestID? = nil
     ) {
@@ -166,21 +166,21 @@ package struct GetRequest: Hashable, Sendable {
 }
 
 /// A put or a delete. It is boxed, like all cases of `ClientRequest`.
-package indirect enum WriteRequest: Hashable, Sendable {
+public indirect enum WriteRequest: Hashable, Sendable {
     /// Store a version.
     case put(PutRequest)
     /// Remove the versions that the client has seen.
     case delete(DeleteRequest)
 
     /// The ID by which duplicates of the write are recognized.
-    package var id: RequestID {
+    public var id: RequestID {
         switch self {
         case .put(let put): put.id
         case .delete(let delete): delete.id
         }
     }
 
-    package var name: ObjectName {
+    public var name: ObjectName {
         switch self {
         case .put(let put): put.name
         case .delete(let delete): delete.name
@@ -188,7 +188,7 @@ package indirect enum WriteRequest: Hashable, Sendable {
     }
 
     /// Which existing versions the write replaces.
-    package var seen: Seen {
+    public var seen: Seen {
         switch self {
         case .put(let put): put.seen
         case .delete(let delete): delete.seen
@@ -196,13 +196,13 @@ package indirect enum WriteRequest: Hashable, Sendable {
     }
 
     /// The ballot that a node has assigned to the write.
-    package var proposal: WriteProposal? {
+    public var proposal: WriteProposal? {
         @inline(never) get { if case .put(let put) = self { put.proposal } else { nil } }
     }
 
     /// Whether the owner that receives this forwarded write may forward it once more. The owner does so to avoid adding
     /// its own entry to a causal context that is already long.
-    package var isDelegable: Bool {
+    public var isDelegable: Bool {
         switch self {
         case .put(let put): put.isDelegable
         case .delete(let delete): delete.isDelegable
@@ -210,7 +210,7 @@ package indirect enum WriteRequest: Hashable, Sendable {
     }
 
     /// Whether the write unconditionally replaces the value with a string.
-    package var isPlainSet: Bool {
+    public var isPlainSet: Bool {
         @inline(never) get {
             guard case .put(let put) = self, case .overwrite = put.seen else { return false }
             guard !put.ifAbsent, put.time == nil, !put.skipsClientLimits else { return false }
@@ -222,7 +222,7 @@ package indirect enum WriteRequest: Hashable, Sendable {
     }
 
     /// W and PW.
-    package var sizes: (all: QuorumSize, primaries: QuorumSize) {
+    public var sizes: (all: QuorumSize, primaries: QuorumSize) {
         switch self {
         case .put(let put): (put.writes, put.primaryWrites)
         case .delete(let delete): (delete.writes, delete.primaryWrites)
@@ -230,7 +230,7 @@ package indirect enum WriteRequest: Hashable, Sendable {
     }
 
     /// A copy with these values of W and PW.
-    package func with(sizes: (all: QuorumSize, primaries: QuorumSize)) -> WriteRequest {
+    public func with(sizes: (all: QuorumSize, primaries: QuorumSize)) -> WriteRequest {
         switch self {
         case .put(var put):
             (put.writes, put.primaryWrites) = sizes
@@ -243,7 +243,7 @@ package indirect enum WriteRequest: Hashable, Sendable {
 }
 
 /// An administrative request about the cluster or about one object.
-package enum AdminRequest: Hashable, Sendable {
+public enum AdminRequest: Hashable, Sendable {
     /// Returns this node's view of the members, and its own statistics.
     case status
     /// Returns the token, partition and owners of an object.
@@ -287,7 +287,7 @@ package enum AdminRequest: Hashable, Sendable {
 }
 
 /// Anything a client can ask of a node. The payloads are boxed, so that passing a request copies only one pointer.
-package enum ClientRequest: Hashable, Sendable {
+public enum ClientRequest: Hashable, Sendable {
     /// Change an object.
     case write(WriteRequest)
     /// Read an object.
@@ -298,12 +298,12 @@ package enum ClientRequest: Hashable, Sendable {
     indirect case admin(AdminRequest)
 
     /// Store a version.
-    package static func put(_ put: consuming PutRequest) -> ClientRequest { .write(.put(put)) }
+    public static func put(_ put: consuming PutRequest) -> ClientRequest { .write(.put(put)) }
     /// Remove the versions that the client has seen.
-    package static func delete(_ delete: DeleteRequest) -> ClientRequest { .write(.delete(delete)) }
+    public static func delete(_ delete: DeleteRequest) -> ClientRequest { .write(.delete(delete)) }
 
     /// This request with `WriteRequest.isDelegable` set or cleared, if it is a write.
-    package func delegable(_ isDelegable: Bool) -> ClientRequest {
+    public func delegable(_ isDelegable: Bool) -> ClientRequest {
         guard case .write(let write) = self, write.isDelegable != isDelegable else { return self }
         switch write {
         case .put(var put):
@@ -316,7 +316,7 @@ package enum ClientRequest: Hashable, Sendable {
     }
 
     /// The object concerned, if there is one.
-    package var name: ObjectName? {
+    public var name: ObjectName? {
         switch self {
         case .write(let write): write.name
         case .get(let get): get.name
@@ -327,19 +327,19 @@ package enum ClientRequest: Hashable, Sendable {
     }
 
     /// Whether the request stores a value, as opposed to a delete marker.
-    package var isPut: Bool { if case .write(.put) = self { !self.metadata.isEnding } else { false } }
+    public var isPut: Bool { if case .write(.put) = self { !self.metadata.isEnding } else { false } }
     /// The disk need of a put; `addition` for any other request.
-    package var diskNeed: DiskNeed {
+    public var diskNeed: DiskNeed {
         @inline(never) get { if case .write(.put(let put)) = self { put.diskNeed } else { .addition } }
     }
     /// Whether the request appends to a journal.
-    package var isAppending: Bool { self.metadata.isAppending }
+    public var isAppending: Bool { self.metadata.isAppending }
     /// The metadata of a put. Use this accessor instead of pattern matching, which would copy the whole put.
-    package var metadata: VersionMetadata {
+    public var metadata: VersionMetadata {
         @inline(never) get { if case .write(.put(let put)) = self { put.metadata } else { .none } }
     }
     /// The size of the values in the request, in bytes.
-    package var valueBytes: Int {
+    public var valueBytes: Int {
         switch self {
         case .write(.put(let put)): put.value.readableBytes
         case .admin(.transact(let commit)): commit.bytes
@@ -348,9 +348,9 @@ package enum ClientRequest: Hashable, Sendable {
         }
     }
     /// The transaction that the request commits, if any.
-    package var commit: ClientCommit? { if case .admin(.transact(let commit)) = self { commit } else { nil } }
+    public var commit: ClientCommit? { if case .admin(.transact(let commit)) = self { commit } else { nil } }
     /// The key operation that the request carries, if any.
-    package var keyOperation: KeyOperationRequest? {
+    public var keyOperation: KeyOperationRequest? {
         if case .admin(.operate(let request)) = self { request } else { nil }
     }
 }

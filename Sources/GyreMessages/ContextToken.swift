@@ -1,19 +1,19 @@
-package import GyreBase
-package import GyreCausality
+public import GyreBase
+public import GyreCausality
 import NIOCore
 
 /// A causal context in the opaque form that clients see. Its checksum is seeded with the key's token. A corrupt
 /// context, or a context of another key, is therefore refused and cannot hide another client's write.
-package struct ContextToken: Hashable, Sendable {
+public struct ContextToken: Hashable, Sendable {
     /// The maximum length in bytes that `init(text:)` accepts.
-    package static let textBytesMax = 32_768
+    public static let textBytesMax = 32_768
     private static let checksumBytes = 8
 
     /// Checksum (8 bytes, big-endian), then the canonical version vector.
     private let bytes: ByteBuffer
 
     /// The context of `name` that covers `vector`.
-    package init(_ vector: VersionVector, of name: ObjectName) {
+    public init(_ vector: VersionVector, of name: ObjectName) {
         var writer = ByteWriter()
         writer.writeInteger(UInt64(0))
         vector.encode(into: &writer)
@@ -23,7 +23,7 @@ package struct ContextToken: Hashable, Sendable {
 
     /// Parses `text` or `base64`. Returns nil if the text is invalid. Whether it belongs to a key is checked when it is
     /// used.
-    package init?(text: String) {
+    public init?(text: String) {
         guard text.utf8.count <= Self.textBytesMax, let bytes = Base64.decode(text), bytes.count > Self.checksumBytes
         else { return nil }
         self.bytes = ByteBuffer(bytes: bytes)
@@ -31,16 +31,16 @@ package struct ContextToken: Hashable, Sendable {
 
     /// The token as letters, digits, `-` and `_`, which is safe in headers, URLs and command lines. Nodes built from
     /// commit 8569ea5 accept only this form.
-    package var text: String { Base64.encode(self.bytes, Base64.safeAlphabet) }
+    public var text: String { Base64.encode(self.bytes, Base64.safeAlphabet) }
 
     /// The token in standard, padded Base64, which Riak clients expect.
-    package var base64: String {
+    public var base64: String {
         let text = Base64.encode(self.bytes, Base64.alphabet)
         return text + String(repeating: "=", count: (4 - text.utf8.count % 4) % 4)
     }
 
     /// Returns the version vector, or nil if the token is corrupt or belongs to another key.
-    package func vector(for name: ObjectName) -> VersionVector? {
+    public func vector(for name: ObjectName) -> VersionVector? {
         var rest = ByteReader(self.bytes)
         let checksum = try? rest.readFixed(as: UInt64.self)
         guard checksum == rest.xxh3OfRest(seed: name.token.rawValue),

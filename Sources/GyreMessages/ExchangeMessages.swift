@@ -1,37 +1,37 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// An object and the digest of its record.
-package struct NamedDigest: Hashable, Sendable {
-    package let name: ObjectName
+public struct NamedDigest: Hashable, Sendable {
+    public let name: ObjectName
     /// The digest of its canonical record.
-    package let digest: UInt64
+    public let digest: UInt64
 
-    package init(name: ObjectName, digest: UInt64) {
+    public init(name: ObjectName, digest: UInt64) {
         self.name = name
         self.digest = digest
     }
 }
 
 /// An object and its record.
-package struct NamedRecord: Hashable, Sendable {
-    package let name: ObjectName
+public struct NamedRecord: Hashable, Sendable {
+    public let name: ObjectName
     /// The canonical record; empty if it is missing or unreadable.
-    package let record: ByteBuffer
+    public let record: ByteBuffer
 
-    package init(name: ObjectName, record: ByteBuffer) {
+    public init(name: ObjectName, record: ByteBuffer) {
         self.name = name
         self.record = record
     }
 
     /// The size of the name and the record in bytes, as counted against limits.
-    package var bytes: Int { self.name.bucket.readableBytes + self.name.key.readableBytes + self.record.readableBytes }
+    public var bytes: Int { self.name.bucket.readableBytes + self.name.key.readableBytes + self.record.readableBytes }
 }
 
 /// What the initiator of an exchange asks another owner of a partition (anti-entropy, Dynamo §4.7).
-package enum ExchangeQuestion: Hashable, Sendable {
+public enum ExchangeQuestion: Hashable, Sendable {
     /// The maximum number of objects in one question or answer.
-    package static let objectsMax = 512
+    public static let objectsMax = 512
 
     /// Asks whether the receiver's Merkle tree has this root hash.
     case root(UInt64)
@@ -54,7 +54,7 @@ package enum ExchangeQuestion: Hashable, Sendable {
 }
 
 /// What the other owner answers.
-package enum ExchangeAnswer: Hashable, Sendable {
+public enum ExchangeAnswer: Hashable, Sendable {
     /// The roots are equal.
     case same
     /// The roots differ. The payload has the hashes of the 32 inner nodes.
@@ -78,20 +78,20 @@ package enum ExchangeAnswer: Hashable, Sendable {
 }
 
 /// The options of `gyre repair`.
-package struct RepairRequest: Hashable, Sendable {
+public struct RepairRequest: Hashable, Sendable {
     /// The ID of the repair, chosen at random by the client that starts it.
-    package var id: UInt64
+    public var id: UInt64
     /// Limits the repair to this partition.
-    package var partition: UInt32?
+    public var partition: UInt32?
     /// Only objects of this bucket are repaired.
-    package var bucket: ByteBuffer?
+    public var bucket: ByteBuffer?
     /// Limits the repair to comparisons that involve this node.
-    package var node: NodeID?
+    public var node: NodeID?
     /// Compare and count, but change nothing.
-    package var isDry: Bool
+    public var isDry: Bool
 
     /// A repair of everything.
-    package init(
+    public init(
         id: UInt64, partition: UInt32? = nil, bucket: ByteBuffer? = nil, node: NodeID? = nil, isDry: Bool = false
     ) {
         self.id = id
@@ -103,33 +103,33 @@ package struct RepairRequest: Hashable, Sendable {
 }
 
 /// The progress of one node's part of a repair, or of all parts together.
-package struct RepairCounts: Hashable, Sendable {
+public struct RepairCounts: Hashable, Sendable {
     /// The number of planned comparisons. Each covers one partition on two owners.
-    package var planned: UInt64 = 0
+    public var planned: UInt64 = 0
     /// The number of completed comparisons.
-    package var compared: UInt64 = 0
+    public var compared: UInt64 = 0
     /// The number of completed comparisons that found no difference.
-    package var inSync: UInt64 = 0
+    public var inSync: UInt64 = 0
     /// Comparisons that could not be done, because an owner could not be reached or failed.
-    package var failed: UInt64 = 0
+    public var failed: UInt64 = 0
     /// Objects that differed.
-    package var keysDiffering: UInt64 = 0
+    public var keysDiffering: UInt64 = 0
     /// The number of objects that were repaired.
-    package var keysRepaired: UInt64 = 0
+    public var keysRepaired: UInt64 = 0
     /// The number of bytes that the repair has sent in both directions.
-    package var bytesSent: UInt64 = 0
+    public var bytesSent: UInt64 = 0
     /// The sum of the Merkle roots of all partitions before the repair. Equal sums on two nodes mean equal data.
-    package var rootsBefore: UInt64 = 0
+    public var rootsBefore: UInt64 = 0
     /// The current sum of the Merkle roots of all partitions.
-    package var rootsAfter: UInt64 = 0
+    public var rootsAfter: UInt64 = 0
 
-    package init() {}
+    public init() {}
 
     /// Whether nothing is left to do.
-    package var isOver: Bool { self.compared + self.failed >= self.planned }
+    public var isOver: Bool { self.compared + self.failed >= self.planned }
 
     /// Adds another node's part.
-    package mutating func add(_ other: RepairCounts) {
+    public mutating func add(_ other: RepairCounts) {
         self.planned &+= other.planned
         self.compared &+= other.compared
         self.inSync &+= other.inSync
@@ -140,7 +140,7 @@ package struct RepairCounts: Hashable, Sendable {
     }
 
     /// Adds to the counts of keys and bytes, without changing the counts of comparisons.
-    package mutating func add(differing: UInt64, repaired: UInt64, bytes: UInt64) {
+    public mutating func add(differing: UInt64, repaired: UInt64, bytes: UInt64) {
         self.keysDiffering &+= differing
         self.keysRepaired &+= repaired
         self.bytesSent &+= bytes
@@ -148,7 +148,7 @@ package struct RepairCounts: Hashable, Sendable {
 }
 
 /// What nodes tell each other about a repair.
-package enum RepairMessage: Hashable, Sendable {
+public enum RepairMessage: Hashable, Sendable {
     /// Asks the receiver to run its part of the repair. It sends `counts` periodically and when it finishes.
     case start(RepairRequest)
     /// The progress of the sender's part.
@@ -173,28 +173,28 @@ package enum RepairMessage: Hashable, Sendable {
     case backlogs([NodeID])
 
     /// The maximum number of nodes in `backlogs` and `memberLeases`.
-    package static let nodesMax = 4_096
+    public static let nodesMax = 4_096
 
     /// The number of words in `gaps`, unless it has none.
-    package static let gapWords = 16
+    public static let gapWords = 16
 }
 
 /// What one node knows about one object, for `gyre explain`.
-package struct Inspection: Hashable, Sendable {
+public struct Inspection: Hashable, Sendable {
     /// The canonical record without its values; empty when there is none.
-    package var heads: ByteBuffer
+    public var heads: ByteBuffer
     /// The digest of the record; zero when there is none.
-    package var digest: UInt64
+    public var digest: UInt64
     /// The bytes of the record.
-    package var bytes: UInt64
+    public var bytes: UInt64
     /// Whether the record cannot be read.
-    package var isCorrupt: Bool
+    public var isCorrupt: Bool
     /// The owners for which this node stores hints about the object.
-    package var hintsFor: [NodeID]
+    public var hintsFor: [NodeID]
     /// The hash of the Merkle leaf that contains the object; nil if the tree is not built.
-    package var leaf: UInt64?
+    public var leaf: UInt64?
 
-    package init() {
+    public init() {
         self.heads = ByteBuffer()
         self.digest = 0
         self.bytes = 0
@@ -205,16 +205,16 @@ package struct Inspection: Hashable, Sendable {
 }
 
 /// The response to `explain`: the state of an object on every node that is involved with it.
-package struct ExplainReport: Hashable, Sendable {
+public struct ExplainReport: Hashable, Sendable {
     /// The state of the object on one node.
-    package struct Entry: Hashable, Sendable {
-        package let node: NodeID
+    public struct Entry: Hashable, Sendable {
+        public let node: NodeID
         /// The node's index among the owners, from 0; nil for a node that only stores hints.
-        package let place: UInt8?
+        public let place: UInt8?
         /// The node's answer; nil if it did not answer.
-        package let inspection: Inspection?
+        public let inspection: Inspection?
 
-        package init(node: NodeID, place: UInt8?, inspection: Inspection?) {
+        public init(node: NodeID, place: UInt8?, inspection: Inspection?) {
             self.node = node
             self.place = place
             self.inspection = inspection
@@ -222,16 +222,16 @@ package struct ExplainReport: Hashable, Sendable {
     }
 
     /// The key's token.
-    package var token: Token
-    package var partition: UInt32
+    public var token: Token
+    public var partition: UInt32
     /// The key's leaf in the Merkle tree of its partition.
-    package var leaf: UInt16
+    public var leaf: UInt16
     /// Owners in order of preference, then nodes that keep hints.
-    package var entries: [Entry]
+    public var entries: [Entry]
     /// The nodes that a read with the default R would query, in order.
-    package var readers: [NodeID]
+    public var readers: [NodeID]
 
-    package init(token: Token, partition: UInt32, leaf: UInt16, entries: [Entry], readers: [NodeID]) {
+    public init(token: Token, partition: UInt32, leaf: UInt16, entries: [Entry], readers: [NodeID]) {
         self.token = token
         self.partition = partition
         self.leaf = leaf

@@ -2,7 +2,7 @@
 ///
 /// Each protocol maps the cases to its own codes in one exhaustive switch: `FailureCodec.swift` for the wire, `GyreError+Failure.swift`
 /// for the Swift client, HTTP and the command line, and `Reply.text(of:)` for Redis clients.
-package enum Failure: Error, Hashable, Sendable {
+public enum Failure: Error, Hashable, Sendable {
     /// Too few replicas could be reached; the operation had no effect that the coordinator knows of.
     case unavailable(needed: UInt8, got: UInt8)
     /// Fewer than W replicas acknowledged the write. It may still take effect.
@@ -50,28 +50,28 @@ package enum Failure: Error, Hashable, Sendable {
 
 extension Failure {
     /// Creates the failure for a `response` that is not the expected success.
-    package init(_ response: ClientResponse) {
+    public init(_ response: ClientResponse) {
         if case .failed(let failure) = response { self = failure } else { self = .unexpectedResponse }
     }
 
     /// The refusal to change a counter or collection whose key has several siblings.
-    package static let unresolvedSiblings = Failure.badRequest(
+    public static let unresolvedSiblings = Failure.badRequest(
         "the key has siblings, which this change would replace; read the key, and then put or delete it")
 
     /// Why a `TransactionRequest` has failed; nil if it has not.
-    package static func of(_ response: ClientResponse) -> Failure? {
+    public static func of(_ response: ClientResponse) -> Failure? {
         if case .stored = response { nil } else { Failure(response) }
     }
 
     /// Whether a write that has failed in this way may still take effect.
-    package var mayHaveEffect: Bool {
+    public var mayHaveEffect: Bool {
         if case .unknown = self { true } else { self == .timeout }
     }
 
     /// Whether the operation conflicted with another request, so that it should release its locks and start again.
     ///
     /// This includes `exists`, because `lockBusy` and `conflict` are encoded as `exists` on the wire.
-    package var isRetryableConflict: Bool { self == .lockBusy || self == .conflict || self == .exists }
+    public var isRetryableConflict: Bool { self == .lockBusy || self == .conflict || self == .exists }
 }
 
 extension Failure {
@@ -79,7 +79,7 @@ extension Failure {
     ///
     /// It is not named `description`, because trace hashes and scenario files of the simulator depend on the default
     /// description, which is the name of the case.
-    package var explanation: String {
+    public var explanation: String {
         switch self {
         case .unavailable(let needed, let got): "only \(got) of \(needed) required replicas could be reached"
         case .unknown(let needed, let got):
@@ -108,7 +108,7 @@ extension Failure {
 
 extension BucketHome {
     /// Why a write to a bucket with this home is refused, and what to do.
-    package func refusalText(bucket: String?) -> String {
+    public func refusalText(bucket: String?) -> String {
         let subject = bucket.map { "bucket '\($0)'" } ?? "the bucket"
         let refusal = "\(subject) is read-only in this region: its home region"
         if self.isRemoved {

@@ -1,10 +1,10 @@
-package import GyreBase
+public import GyreBase
 
 /// A named record that every node of the cluster stores, such as the properties of a bucket or a user.
 ///
 /// A removal leaves an empty record, because an older version could otherwise come back. `RecordBatch` decides when
 /// that record can be dropped.
-package protocol GossipedRecord: Hashable, Sendable {
+public protocol GossipedRecord: Hashable, Sendable {
     /// The key that identifies and orders the records of one table.
     associatedtype Name: Hashable, Comparable, Sendable
 
@@ -31,10 +31,10 @@ package protocol GossipedRecord: Hashable, Sendable {
 }
 
 extension GossipedRecord {
-    package var isRemovable: Bool { true }
+    public var isRemovable: Bool { true }
 
     /// Appends the count and the records, which are sorted by name; refuses more than `countMax`.
-    package static func encode(_ records: [Self], into buffer: inout ByteWriter) throws(DecodeError) {
+    public static func encode(_ records: [Self], into buffer: inout ByteWriter) throws(DecodeError) {
         guard records.count <= Self.countMax else {
             throw .tooMany(count: UInt64(records.count), countMax: UInt64(Self.countMax))
         }
@@ -43,7 +43,7 @@ extension GossipedRecord {
     }
 
     /// Reads what `encode(_:into:)` wrote. Throws if the records are not sorted or have duplicate names.
-    package static func list(decoding buffer: inout ByteReader) throws(DecodeError) -> [Self] {
+    public static func list(decoding buffer: inout ByteReader) throws(DecodeError) -> [Self] {
         let count = try buffer.readVarint()
         guard count <= UInt64(Self.countMax) else {
             throw .tooMany(count: count, countMax: UInt64(Self.countMax))
@@ -61,7 +61,7 @@ extension GossipedRecord {
 }
 
 /// A message that replicates a table of gossiped records. It is safe to lose, repeat and reorder.
-package enum GossipMessage<Record: GossipedRecord>: Hashable, Sendable {
+public enum GossipMessage<Record: GossipedRecord>: Hashable, Sendable {
     /// The hash of the sender's table. If the receiver's hash differs, it answers with its whole table.
     case digest(UInt64)
     /// Records to merge. If `wantsRest` is true, they are the sender's whole table, and a receiver with a different
@@ -71,7 +71,7 @@ package enum GossipMessage<Record: GossipedRecord>: Hashable, Sendable {
     case recordsWithOrigins(RecordBatch<Record>, wantsRest: Bool)
 
     /// Creates the message in the oldest format that can represent `batch`.
-    package init(_ batch: RecordBatch<Record>, wantsRest: Bool) {
+    public init(_ batch: RecordBatch<Record>, wantsRest: Bool) {
         if batch.hasOrigins {
             self = .recordsWithOrigins(batch, wantsRest: wantsRest)
         } else {

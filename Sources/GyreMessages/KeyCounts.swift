@@ -1,44 +1,44 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// The number of keys of one bucket in each partition that a node owns. This is the answer to the `keyCounts` inquiry,
 /// whose body is the name of the bucket.
-package struct KeyCounts: Hashable, Sendable {
+public struct KeyCounts: Hashable, Sendable {
     /// The keys in one partition.
-    package struct Count: Hashable, Sendable {
+    public struct Count: Hashable, Sendable {
         /// The number of keys that a read would find.
-        package let keys: Int
+        public let keys: Int
         /// The sum of the keys' tokens, which reveals whether two owners have different keys.
-        package let mark: UInt64
+        public let mark: UInt64
 
-        package init(keys: Int, mark: UInt64) { (self.keys, self.mark) = (keys, mark) }
+        public init(keys: Int, mark: UInt64) { (self.keys, self.mark) = (keys, mark) }
     }
 
     private static let partitionsMax = 65_536
     private static let ownersMax = 1_024
 
     /// The hash of the ring that the node uses for reads.
-    package let ring: UInt64
+    public let ring: UInt64
     /// R of the bucket.
-    package let needed: Int
+    public let needed: Int
     /// The other owners that the node can reach.
-    package let owners: [NodeID]
+    public let owners: [NodeID]
     /// One entry for each partition; nil if the node does not own the partition or cannot count it.
-    package let counts: [Count?]
+    public let counts: [Count?]
 
-    package init(ring: UInt64, needed: Int, owners: [NodeID], counts: [Count?]) {
+    public init(ring: UInt64, needed: Int, owners: [NodeID], counts: [Count?]) {
         (self.ring, self.needed, self.owners, self.counts) = (ring, needed, owners, counts)
     }
 
     /// The request for the key counts of `bucket`.
-    package static func request(for bucket: ByteBuffer) -> AdminRequest {
+    public static func request(for bucket: ByteBuffer) -> AdminRequest {
         .inquire(Inquiry(topic: .keyCounts, body: bucket))
     }
 
     /// The encoding: ring (8 bytes), R (1), a varint count of owners, the owners (8 each), and varint Q. Each partition
     /// then has a varint that is 0 for nil, or else its key count plus one. If the partition has keys, its mark (8)
     /// follows.
-    package var encoded: ByteBuffer {
+    public var encoded: ByteBuffer {
         var writer = ByteWriter(capacity: 32 + 8 * self.owners.count + 11 * self.counts.count)
         writer.writeInteger(self.ring)
         writer.writeInteger(UInt8(clamping: self.needed))
@@ -53,7 +53,7 @@ package struct KeyCounts: Hashable, Sendable {
     }
 
     /// Decodes `encoded`.
-    package init(encoded: ByteBuffer) throws(DecodeError) {
+    public init(encoded: ByteBuffer) throws(DecodeError) {
         var reader = ByteReader(encoded)
         let (ring, needed) = (try reader.readFixed(as: UInt64.self), try reader.readFixed(as: UInt8.self))
         var owners: [NodeID] = []
@@ -77,7 +77,7 @@ package struct KeyCounts: Hashable, Sendable {
 
 extension ByteReader {
     /// Reads a varint. Throws unless it is less than `end`.
-    package mutating func readNumber(below end: Int) throws(DecodeError) -> Int {
+    public mutating func readNumber(below end: Int) throws(DecodeError) -> Int {
         let number = try self.readVarint()
         guard number < UInt64(end) else { throw .tooMany(count: number, countMax: UInt64(end - 1)) }
         return Int(number)

@@ -1,12 +1,12 @@
-package import GyreBase
-package import GyreCausality
-package import NIOCore
+public import GyreBase
+public import GyreCausality
+public import NIOCore
 
 /// A change to a counter or a collection, requested through HTTP, the command line or the Swift client.
 ///
 /// It describes the change instead of the new value, so that the receiving node can check every expiry against the
 /// cluster time.
-package enum KeyOperation: Hashable, Sendable {
+public enum KeyOperation: Hashable, Sendable {
     /// Adds to a counter.
     case increment(by: Int64)
     /// Changes members of a set, a hash, a sorted set or a list.
@@ -14,23 +14,23 @@ package enum KeyOperation: Hashable, Sendable {
 }
 
 /// Edits of one collection, which are applied in order, either all or none.
-package struct CollectionChange: Hashable, Sendable {
+public struct CollectionChange: Hashable, Sendable {
     /// The maximum number of edits in one change.
-    package static let editsMax = Collection.bytesMax / MemberEdit.overheadBytes
+    public static let editsMax = Collection.bytesMax / MemberEdit.overheadBytes
 
     /// The type that the key must have if it exists; nil accepts every type that the edits fit.
-    package var kind: Collection.Kind?
-    package var edits: [MemberEdit]
+    public var kind: Collection.Kind?
+    public var edits: [MemberEdit]
     /// If set, a removal from a set, a hash or a sorted set affects only members whose writes this causal context
     /// covers.
-    package var seen: VersionVector?
+    public var seen: VersionVector?
     /// Whether the reply lists the members after the change.
-    package var returnsMembers: Bool
+    public var returnsMembers: Bool
     /// The change is refused if one of these fields of a hash is stored with the other type. Only the node's own HTTP
     /// listener sets them, so they have no encoding.
-    package var typedFields: [TypedField] = []
+    public var typedFields: [TypedField] = []
 
-    package init(
+    public init(
         kind: Collection.Kind? = nil, edits: [MemberEdit], seen: VersionVector? = nil, returnsMembers: Bool = false
     ) {
         self.kind = kind
@@ -41,20 +41,20 @@ package struct CollectionChange: Hashable, Sendable {
 }
 
 /// A field of a hash that a Riak map uses either as a counter or as a register.
-package struct TypedField: Hashable, Sendable {
-    package let name: ByteBuffer
-    package let isCounter: Bool
+public struct TypedField: Hashable, Sendable {
+    public let name: ByteBuffer
+    public let isCounter: Bool
 
-    package init(_ name: ByteBuffer, isCounter: Bool) {
+    public init(_ name: ByteBuffer, isCounter: Bool) {
         self.name = name
         self.isCounter = isCounter
     }
 }
 
 /// One step of a `CollectionChange`.
-package enum MemberEdit: Hashable, Sendable {
+public enum MemberEdit: Hashable, Sendable {
     /// The fixed number of bytes that each edit counts against size limits, in addition to its name and value.
-    package static let overheadBytes = 16
+    public static let overheadBytes = 16
 
     /// Adds a member to a set.
     case add(ByteBuffer)
@@ -72,7 +72,7 @@ package enum MemberEdit: Hashable, Sendable {
     case removeFields(prefix: ByteBuffer)
 
     /// The type of collection to which the edit applies; nil for any type.
-    package var kind: Collection.Kind? {
+    public var kind: Collection.Kind? {
         switch self {
         case .add: .set
         case .put, .increment, .removeFields: .hash
@@ -83,7 +83,7 @@ package enum MemberEdit: Hashable, Sendable {
     }
 
     /// The size of the edit, as counted against limits.
-    package var bytes: Int {
+    public var bytes: Int {
         switch self {
         case .put(let field, let value, _): Self.overheadBytes + field.readableBytes + value.readableBytes
         case .add(let name), .increment(let name, _), .score(let name, _), .push(let name, _), .remove(let name),
@@ -97,41 +97,41 @@ package enum MemberEdit: Hashable, Sendable {
 ///
 /// Nodes do not detect duplicates of this request. A client may therefore retry it only after a reply which says that
 /// nothing was changed.
-package struct KeyOperationRequest: Hashable, Sendable {
-    package var name: ObjectName
-    package var operation: KeyOperation
+public struct KeyOperationRequest: Hashable, Sendable {
+    public var name: ObjectName
+    public var operation: KeyOperation
     /// R.
-    package var reads = QuorumSize.standard
+    public var reads = QuorumSize.standard
     /// PR.
-    package var primaryReads = QuorumSize.standard
+    public var primaryReads = QuorumSize.standard
     /// W.
-    package var writes = QuorumSize.standard
+    public var writes = QuorumSize.standard
     /// PW.
-    package var primaryWrites = QuorumSize.standard
+    public var primaryWrites = QuorumSize.standard
     /// Whether the key is locked from the read to the write. Without a lock, concurrent operations merge and no majority is needed.
-    package var takesLock = false
+    public var takesLock = false
     /// How much of the request's timeout the read may take; nil for all of it.
-    package var readTimeoutMilliseconds: UInt32?
+    public var readTimeoutMilliseconds: UInt32?
 
     /// An operation with the default quorums and without a lock.
-    package init(_ operation: KeyOperation, on name: ObjectName) {
+    public init(_ operation: KeyOperation, on name: ObjectName) {
         self.name = name
         self.operation = operation
     }
 
     /// The approximate size of the request in bytes.
-    package var bytes: Int {
+    public var bytes: Int {
         guard case .change(let change) = self.operation else { return 0 }
         return change.edits.reduce(0) { $0 + $1.bytes }
     }
 
     /// Whether the reply lists the members of the collection, in which case it can be as large as the collection.
-    package var returnsMembers: Bool {
+    public var returnsMembers: Bool {
         if case .change(let change) = self.operation { change.returnsMembers } else { false }
     }
 
     /// The equivalent get and put, for permission checks and the audit log.
-    package var parts: [ClientRequest] {
+    public var parts: [ClientRequest] {
         let put = PutRequest(
             id: RequestID(client: 0, sequence: 0), name: self.name, seen: .overwrite, value: ByteBuffer())
         return [.get(GetRequest(name: self.name)), .put(put)]
@@ -139,7 +139,7 @@ package struct KeyOperationRequest: Hashable, Sendable {
 }
 
 /// The reply to a `KeyOperationRequest` that did not end in a `Failure`.
-package enum KeyOutcome: Hashable, Sendable {
+public enum KeyOutcome: Hashable, Sendable {
     /// The increment is stored. `sum` is the number that was read, plus the increment.
     case incremented(sum: Int64)
     /// The change is stored, or had no effect. `members` is present if the request asked for it.
@@ -150,17 +150,17 @@ package enum KeyOutcome: Hashable, Sendable {
 }
 
 /// The visible members of a collection at one moment.
-package struct MemberListing: Hashable, Sendable {
+public struct MemberListing: Hashable, Sendable {
     /// One member.
-    package struct Member: Hashable, Sendable {
+    public struct Member: Hashable, Sendable {
         /// The member or the field; empty for an element of a list.
-        package let name: ByteBuffer
+        public let name: ByteBuffer
         /// The value of a field, a score, or an element of a list; empty in a set.
-        package let value: ByteBuffer
+        public let value: ByteBuffer
         /// Whether it is a field of a hash that was incremented.
-        package let isNumber: Bool
+        public let isNumber: Bool
 
-        package init(name: ByteBuffer, value: ByteBuffer, isNumber: Bool) {
+        public init(name: ByteBuffer, value: ByteBuffer, isNumber: Bool) {
             self.name = name
             self.value = value
             self.isNumber = isNumber
@@ -168,11 +168,11 @@ package struct MemberListing: Hashable, Sendable {
     }
 
     /// The type of the collection.
-    package let kind: Collection.Kind
+    public let kind: Collection.Kind
     /// A list keeps its order. Other collections are sorted bytewise by name.
-    package let members: [Member]
+    public let members: [Member]
 
-    package init(kind: Collection.Kind, members: [Member]) {
+    public init(kind: Collection.Kind, members: [Member]) {
         self.kind = kind
         self.members = members
     }

@@ -1,12 +1,12 @@
-package import GyreBase
-package import GyreMembership
-package import GyreRing
+public import GyreBase
+public import GyreMembership
+public import GyreRing
 
 /// The partitions that would have no known copy after some nodes are permanently removed. An owner that is down or is
 /// still rebuilding a lost disk does not count as a copy.
-package struct LastCopies: Hashable, Sendable {
+public struct LastCopies: Hashable, Sendable {
     /// The number of such partitions, which is never 0.
-    package let partitions: Int
+    public let partitions: Int
     private let partitionCount: Int
     /// The names of the departing nodes that own some of these partitions.
     private let going: [String]
@@ -19,7 +19,7 @@ package struct LastCopies: Hashable, Sendable {
     /// - Parameter base: the current owners.
     /// - Parameter next: the owners after the change in `state`. A future owner counts once it has reported that it has
     ///   fetched its partitions.
-    package init?(
+    public init?(
         of gone: [NodeID], base: Ring, next: Ring?, state: RingState, members: [MemberRecord], isUp: (NodeID) -> Bool
     ) {
         let replicas = ReplicaHolders(base: base, next: next, state: state, members: members)
@@ -58,7 +58,7 @@ package struct LastCopies: Hashable, Sendable {
     }
 
     /// The message that refuses the operation, and suggests running `command` with `--force`.
-    package func refusal(of command: String) -> String {
+    public func refusal(of command: String) -> String {
         let names = self.going + self.down
         let (have, start) = names.count == 1 ? ("has the last copy", "it") : ("have the last copies", "them")
         return "\(names.joined(separator: ", ")) \(have) of \(self.amount). Start \(start) again to keep these keys. "
@@ -66,7 +66,7 @@ package struct LastCopies: Hashable, Sendable {
     }
 
     /// The message that reports the loss after a forced operation.
-    package var outcome: String {
+    public var outcome: String {
         "\(self.amount) \(self.partitions == 1 ? "is" : "are") lost"
             + (self.down.isEmpty
                 ? "" : ", except for data that is recovered by starting \(self.down.joined(separator: ", "))")

@@ -1,6 +1,6 @@
-package import GyreBase
-package import GyreCausality
-package import NIOCore
+public import GyreBase
+public import GyreCausality
+public import NIOCore
 
 /// The position of a listing: the first group of tokens that it has not returned.
 ///
@@ -8,55 +8,55 @@ package import NIOCore
 /// pages. A position therefore needs only 53 bits, which the numbers of every client represent exactly, including
 /// JavaScript and Redis `SCAN` cursors. A position has the same meaning on every node and at any time, because every
 /// key lies either before or after it.
-package struct ListPosition: Hashable, Comparable, Sendable {
+public struct ListPosition: Hashable, Comparable, Sendable {
     private static let shift: UInt64 = 11
 
     /// The number of possible positions.
-    package static let count: UInt64 = 1 << (64 - Self.shift)
+    public static let count: UInt64 = 1 << (64 - Self.shift)
 
     /// 0 to 2^53 − 1.
-    package let rawValue: UInt64
+    public let rawValue: UInt64
 
     /// The position at which a listing starts.
-    package static let start = ListPosition(group: 0)
+    public static let start = ListPosition(group: 0)
 
     private init(group: UInt64) { self.rawValue = group }
 
     /// Returns nil if `rawValue` is out of range.
-    package init?(rawValue: UInt64) {
+    public init?(rawValue: UInt64) {
         guard rawValue < Self.count else { return nil }
         self.rawValue = rawValue
     }
 
     /// The position of the group that `token` belongs to.
-    package init(of token: Token) { self.rawValue = token.rawValue >> Self.shift }
+    public init(of token: Token) { self.rawValue = token.rawValue >> Self.shift }
 
     /// The lowest token of the group.
-    package var first: Token { Token(rawValue: self.rawValue << Self.shift) }
+    public var first: Token { Token(rawValue: self.rawValue << Self.shift) }
 
     /// The highest token of the group.
-    package var last: Token { Token(rawValue: self.first.rawValue | ((1 << Self.shift) - 1)) }
+    public var last: Token { Token(rawValue: self.first.rawValue | ((1 << Self.shift) - 1)) }
 
-    package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+    public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
 /// A request for one page of the keys of a bucket, or of the names of the buckets that have keys.
-package struct ListRequest: Hashable, Sendable {
+public struct ListRequest: Hashable, Sendable {
     /// The maximum value of `limit`.
-    package static let limitMax = 10_000
+    public static let limitMax = 10_000
 
     /// The bucket whose keys are wanted; nil for the names of buckets.
-    package var bucket: ByteBuffer?
+    public var bucket: ByteBuffer?
     /// Only keys that begin with these bytes, at most `ObjectName.keyBytesMax`.
-    package var prefix: ByteBuffer
+    public var prefix: ByteBuffer
     /// The position at which the page starts.
-    package var from: ListPosition
+    public var from: ListPosition
     /// The approximate number of names to return, from 1 to `limitMax`. A page may have fewer even if more follow, or
     /// slightly more if keys share a group of tokens.
-    package var limit: UInt32
+    public var limit: UInt32
 
     /// A listing from the start.
-    package init(
+    public init(
         bucket: ByteBuffer?, prefix: ByteBuffer = ByteBuffer(), from: ListPosition = .start, limit: UInt32 = 1_000
     ) {
         self.bucket = bucket
@@ -67,23 +67,23 @@ package struct ListRequest: Hashable, Sendable {
 }
 
 /// One page of a listing.
-package struct ListedNames: Hashable, Sendable {
+public struct ListedNames: Hashable, Sendable {
     /// Keys sorted by token, or bucket names sorted bytewise. A bucket name may appear again on another page.
-    package var names: [ByteBuffer]
+    public var names: [ByteBuffer]
     /// The start of the next page; nil after the last page.
-    package var next: ListPosition?
+    public var next: ListPosition?
 
     /// The maximum number of names in a page: the limit, plus the rest of one group of tokens.
-    package static let countMax = ListRequest.limitMax + ListQuestion.entriesMax
+    public static let countMax = ListRequest.limitMax + ListQuestion.entriesMax
 
-    package init(names: [ByteBuffer], next: ListPosition?) {
+    public init(names: [ByteBuffer], next: ListPosition?) {
         self.names = names
         self.next = next
     }
 }
 
 /// Which objects an owner must include in its answer.
-package enum ListScope: Hashable, Sendable {
+public enum ListScope: Hashable, Sendable {
     /// All objects, including deleted ones. This is the only scope before protocol version 4.
     case held
     /// All live objects. An owner may omit a key because it was deleted. If only some owners report a key, the
@@ -97,22 +97,22 @@ package enum ListScope: Hashable, Sendable {
 }
 
 /// The coordinator's request to an owner for one page of the objects in a range of tokens.
-package struct ListQuestion: Hashable, Sendable {
+public struct ListQuestion: Hashable, Sendable {
     /// The maximum number of objects in one answer.
-    package static let entriesMax = 4_096
+    public static let entriesMax = 4_096
 
     /// The group of tokens to begin with.
-    package var from: ListPosition
+    public var from: ListPosition
     /// The highest token wanted.
-    package var last: Token
+    public var last: Token
     /// The bucket wanted; nil for all.
-    package var bucket: ByteBuffer?
+    public var bucket: ByteBuffer?
     /// What keys must begin with.
-    package var prefix: ByteBuffer
+    public var prefix: ByteBuffer
     /// Which objects of the range to include.
-    package var scope: ListScope
+    public var scope: ListScope
 
-    package init(
+    public init(
         from: ListPosition, last: Token, bucket: ByteBuffer?, prefix: ByteBuffer, scope: ListScope = .held
     ) {
         self.from = from
@@ -124,7 +124,7 @@ package struct ListQuestion: Hashable, Sendable {
 }
 
 /// What an owner answers.
-package enum ListAnswer: Hashable, Sendable {
+public enum ListAnswer: Hashable, Sendable {
     /// The matching objects in storage order, with records that omit values and metadata. `next` is the first group of
     /// tokens that was not scanned, or nil at the end of the range.
     case page([NamedRecord], next: ListPosition?)

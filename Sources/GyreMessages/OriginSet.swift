@@ -1,8 +1,8 @@
-package import GyreBase
+public import GyreBase
 
 /// A set of `RecordOrigin`s that only grows. It is stored as ranges of consecutive numbers, so its size depends on the
 /// origins that it lacks, and not on those that it contains.
-package struct OriginSet: Hashable, Sendable {
+public struct OriginSet: Hashable, Sendable {
     fileprivate struct Run: Hashable, Sendable {
         let series: UInt64
         let first: UInt64
@@ -19,9 +19,9 @@ package struct OriginSet: Hashable, Sendable {
     private var runs: [Run] = []
 
     /// Creates an empty set.
-    package init() {}
+    public init() {}
 
-    package init(_ origins: [RecordOrigin]) {
+    public init(_ origins: [RecordOrigin]) {
         self.init(runs: origins.map { Run(series: $0.series, first: $0.number, last: $0.number) })
     }
 
@@ -35,12 +35,12 @@ package struct OriginSet: Hashable, Sendable {
         }
     }
 
-    package var isEmpty: Bool { self.runs.isEmpty }
+    public var isEmpty: Bool { self.runs.isEmpty }
 
     /// The number of ranges, which determines the size of the set in memory and on disk.
-    package var rangeCount: Int { self.runs.count }
+    public var rangeCount: Int { self.runs.count }
 
-    package func contains(_ origin: RecordOrigin) -> Bool {
+    public func contains(_ origin: RecordOrigin) -> Bool {
         var low = 0
         var high = self.runs.count
         while low < high {
@@ -51,7 +51,7 @@ package struct OriginSet: Hashable, Sendable {
         return low < self.runs.count && self.runs[low].series == origin.series && self.runs[low].first <= origin.number
     }
 
-    package func union(_ other: OriginSet) -> OriginSet {
+    public func union(_ other: OriginSet) -> OriginSet {
         other.isEmpty || self == other ? self : OriginSet(runs: self.runs + other.runs)
     }
 }
@@ -72,9 +72,9 @@ extension OriginSet.Run: Field {
 }
 
 extension OriginSet: Field {
-    package func encode(into writer: inout ByteWriter) { self.runs.encode(into: &writer) }
+    public func encode(into writer: inout ByteWriter) { self.runs.encode(into: &writer) }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         let runs: [Run] = try reader.read()
         guard zip(runs, runs.dropFirst()).allSatisfy({ $0.isSeparate(from: $1) }) else {
             throw .invalid(field: "origin ranges")

@@ -1,6 +1,6 @@
 extension PeerMessage {
     /// Whether the message must be delivered after everything that its sender has sent before, on any connection.
-    package var isMarker: Bool {
+    public var isMarker: Bool {
         switch self {
         case .tombstones(.marker), .repair(.askGaps): true
         default: false

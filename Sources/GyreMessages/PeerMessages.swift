@@ -1,10 +1,10 @@
-package import GyreBase
-package import GyreCausality
-package import GyreMembership
-package import NIOCore
+public import GyreBase
+public import GyreCausality
+public import GyreMembership
+public import NIOCore
 
 /// How a replica answered a write of another coordinator.
-package enum ReplicateOutcome: UInt8, Hashable, Sendable {
+public enum ReplicateOutcome: UInt8, Hashable, Sendable {
     // On the wire; never renumber.
     /// The record is on the replica's disk.
     case durable = 1
@@ -27,7 +27,7 @@ package enum ReplicateOutcome: UInt8, Hashable, Sendable {
 }
 
 /// What the sender of a record expects from the replica (docs/internals/strict-keys.md).
-package enum RecordRole: UInt8, Hashable, Sendable {
+public enum RecordRole: UInt8, Hashable, Sendable {
     // On the wire; never renumber.
     /// The replica merges the record. All records of buckets that are not strict have this role, and so do hints and
     /// repairs.
@@ -41,7 +41,7 @@ package enum RecordRole: UInt8, Hashable, Sendable {
 }
 
 /// How a replica answered a read of another coordinator.
-package enum FetchOutcome: Hashable, Sendable {
+public enum FetchOutcome: Hashable, Sendable {
     /// The canonical record.
     case record(ByteBuffer)
     /// The digest of the canonical record.
@@ -57,7 +57,7 @@ package enum FetchOutcome: Hashable, Sendable {
 /// A message between nodes. The sender of a request chooses its `tag`, and the answer repeats that tag.
 ///
 /// Messages may be lost, repeated and reordered. Every message is safe to receive twice.
-package enum PeerMessage: Hashable, Sendable {
+public enum PeerMessage: Hashable, Sendable {
     /// Merge this canonical record and say when it is durable.
     case replicate(
         tag: UInt64, name: ObjectName, record: ByteBuffer, need: DiskNeed = .addition, role: RecordRole = .copy)
@@ -134,14 +134,14 @@ package enum PeerMessage: Hashable, Sendable {
 
     /// A message with this many bytes of records or values is *long*. It travels over a connection of its own, so it may
     /// overtake earlier messages (docs/internals/wire.md#long-frames).
-    package static let longBytes = 4 << 20
+    public static let longBytes = 4 << 20
 
     /// The maximum number of names in `fetchDigests`.
-    package static let digestsMax = 1_024
+    public static let digestsMax = 1_024
 
     /// The tag of this message if it can be wrapped in `traced`, or else nil. Only the requests that replicate, fetch
     /// or forward a client operation can be traced.
-    package var tracedTag: UInt64? {
+    public var tracedTag: UInt64? {
         switch self {
         case .replicate(let tag, _, _, _, _), .fetch(let tag, _, _), .forward(let tag, _, _), .hint(let tag, _, _, _),
             .fetchHint(let tag, _, _, _), .fetchTail(let tag, _, _):
@@ -152,7 +152,7 @@ package enum PeerMessage: Hashable, Sendable {
 }
 
 /// The messages by which a node locks an object at its owners, in order to read and write it atomically.
-package enum LockMessage: Hashable, Sendable {
+public enum LockMessage: Hashable, Sendable {
     /// Lock the object for the sender, for at most `milliseconds`. Answered by `waits`, `granted` or `refused`.
     case acquire(tag: UInt64, milliseconds: UInt32, name: ObjectName)
     /// Like `acquire`, but never queued. If the object is free, the answer is `fetched` with the digest. Otherwise it
@@ -184,9 +184,9 @@ package enum LockMessage: Hashable, Sendable {
 }
 
 /// A locked read of a strict key, which is the prepare phase of its next write.
-package struct PromiseRequest: Hashable, Sendable {
+public struct PromiseRequest: Hashable, Sendable {
     /// The lock under which the key is read.
-    package enum Grant: Hashable, Sendable {
+    public enum Grant: Hashable, Sendable {
         /// The sender holds the lock under this number.
         case held(UInt64)
         /// The owner grants the lock under the request's tag if it is free, for at most this long.
@@ -194,7 +194,7 @@ package struct PromiseRequest: Hashable, Sendable {
     }
 
     /// How much of the record the sender wants.
-    package enum Depth: Hashable, Sendable {
+    public enum Depth: Hashable, Sendable {
         case digest
         case record
         /// The record. For a journal, only the entries after the mark.
@@ -202,18 +202,18 @@ package struct PromiseRequest: Hashable, Sendable {
     }
 
     /// The sender's number for the request.
-    package let tag: UInt64
-    package let name: ObjectName
+    public let tag: UInt64
+    public let name: ObjectName
     /// The ballot to promise.
-    package var ballot: WriteBallot
-    package let grant: Grant
+    public var ballot: WriteBallot
+    public let grant: Grant
     /// What the answer contains.
-    package let depth: Depth
+    public let depth: Depth
     /// Whether the promise stays in force after the lock ends. Transactions do not need this, because they commit only
     /// while they hold their locks.
-    package var isFirm: Bool
+    public var isFirm: Bool
 
-    package init(tag: UInt64, name: ObjectName, ballot: WriteBallot, grant: Grant, depth: Depth, isFirm: Bool) {
+    public init(tag: UInt64, name: ObjectName, ballot: WriteBallot, grant: Grant, depth: Depth, isFirm: Bool) {
         self.tag = tag
         self.name = name
         self.ballot = ballot
@@ -224,9 +224,9 @@ package struct PromiseRequest: Hashable, Sendable {
 }
 
 /// The first frame of every connection, sent by the side that opened it.
-package struct Hello: Hashable, Sendable {
+public struct Hello: Hashable, Sendable {
     /// The kind of sender.
-    package enum Role: Hashable, Sendable {
+    public enum Role: Hashable, Sendable {
         /// A client. The name is arbitrary and appears in logs.
         case client(name: String)
         /// A node of the same cluster, with the settings that must agree.
@@ -236,12 +236,12 @@ package struct Hello: Hashable, Sendable {
     }
 
     /// The newest protocol version that the sender supports. The reply names the version that is used.
-    package var protocolVersion: UInt16
+    public var protocolVersion: UInt16
     /// The name of the expected cluster. A client may leave it empty to accept any cluster.
-    package var cluster: String
-    package var role: Role
+    public var cluster: String
+    public var role: Role
 
-    package init(protocolVersion: UInt16, cluster: String, role: Role) {
+    public init(protocolVersion: UInt16, cluster: String, role: Role) {
         self.protocolVersion = protocolVersion
         self.cluster = cluster
         self.role = role
@@ -249,7 +249,7 @@ package struct Hello: Hashable, Sendable {
 }
 
 /// The answer to `Hello`; a refusal is followed by the end of the connection.
-package enum HelloReply: Hashable, Sendable {
+public enum HelloReply: Hashable, Sendable {
     /// The connection is open.
     case welcome(protocolVersion: UInt16, cluster: String, node: NodeID)
     /// Like `welcome`, but also names the sender's region, so that a peer of a different region can close the

@@ -1,50 +1,50 @@
-package import GyreBase
+public import GyreBase
 
 /// A table of gossiped records or a part of it, together with the origins that the table has forgotten
 /// (docs/internals/access.md#forgetting-removed-records).
 ///
 /// Records always travel with the forgotten origins. A receiver therefore drops its outdated copy of a removed record
 /// before it could merge that copy with a new record of the same name.
-package struct RecordBatch<Record: GossipedRecord>: Hashable, Sendable {
+public struct RecordBatch<Record: GossipedRecord>: Hashable, Sendable {
     private typealias Entry = (record: Record, lineage: RecordLineage)
 
     /// The first records of a table are permanent, so that a cluster with few names needs no newer format.
-    package static var permanentMax: Int { 1_024 }
+    public static var permanentMax: Int { 1_024 }
     /// The number of removed records with an origin that a table keeps.
-    package static var removedMax: Int { 1_024 }
+    public static var removedMax: Int { 1_024 }
     /// Creating a record is refused at this many ranges of forgotten origins. Each process that has created records
     /// adds one range, and each origin that is still in the table adds at most one.
-    package static var rangesMax: Int { 65_536 }
+    public static var rangesMax: Int { 65_536 }
     /// The number of origins that a record keeps if it is removed and created again repeatedly.
-    package static var originsMax: Int { 8 }
+    public static var originsMax: Int { 8 }
 
     /// The records, sorted by name.
-    package private(set) var records: [Record]
+    public private(set) var records: [Record]
     /// The lineage of each record.
-    package private(set) var lineages: [RecordLineage]
-    package private(set) var forgotten = OriginSet()
+    public private(set) var lineages: [RecordLineage]
+    public private(set) var forgotten = OriginSet()
     /// Whether the name of some removed record is no longer known.
-    package private(set) var hasForgottenNames = false
+    public private(set) var hasForgottenNames = false
 
     /// Creates a batch of permanent records, which must be sorted by name.
-    package init(permanent records: [Record]) {
+    public init(permanent records: [Record]) {
         self.records = records
         self.lineages = Array(repeating: .permanent, count: records.count)
     }
 
     /// Whether the batch must be encoded with its origins.
-    package var hasOrigins: Bool {
+    public var hasOrigins: Bool {
         self.hasForgottenNames || !self.forgotten.isEmpty || self.lineages.contains { !$0.isPermanent }
     }
 
     /// Whether a record with a new name gets an origin.
-    package var assignsOrigins: Bool { self.records.count >= Self.permanentMax || self.hasOrigins }
+    public var assignsOrigins: Bool { self.records.count >= Self.permanentMax || self.hasOrigins }
 
     /// A logical clock that advances with each change of a record that has an origin.
     private var latestStamp: UInt64 { self.lineages.lazy.map(\.stamp).max() ?? 0 }
 
     /// The position of the record with this name, or nil if there is none.
-    package func index(of name: Record.Name) -> Int? {
+    public func index(of name: Record.Name) -> Int? {
         var low = 0
         var high = self.records.count
         while low < high {
@@ -59,7 +59,7 @@ package struct RecordBatch<Record: GossipedRecord>: Hashable, Sendable {
     /// Returns the batch that stores `record` in this table, and forgets the oldest removed records to make room.
     ///
     /// If the change creates the record, it takes the next number of `series`.
-    package func change(to record: Record, series: inout OriginSeries) -> RecordBatch {
+    public func change(to record: Record, series: inout OriginSeries) -> RecordBatch {
         var change = RecordBatch(permanent: [record])
         change.forgotten = self.forgotten
         change.hasForgottenNames = self.hasForgottenNames
@@ -101,7 +101,7 @@ package struct RecordBatch<Record: GossipedRecord>: Hashable, Sendable {
     ///
     /// Only concurrent changes on different nodes can produce more than `Record.countMax` records. Removed records are
     /// then forgotten first. If that is not enough, the records whose names sort first are kept.
-    package func merged(with other: RecordBatch) -> RecordBatch {
+    public func merged(with other: RecordBatch) -> RecordBatch {
         var merged = RecordBatch(permanent: [])
         merged.forgotten = self.forgotten.union(other.forgotten)
         merged.hasForgottenNames = self.hasForgottenNames || other.hasForgottenNames
@@ -148,7 +148,7 @@ package struct RecordBatch<Record: GossipedRecord>: Hashable, Sendable {
     // MARK: - Encoding
 
     /// Appends the records, their lineages without a count, the forgotten origins, and `hasForgottenNames`.
-    package func encode(into writer: inout ByteWriter) throws(DecodeError) {
+    public func encode(into writer: inout ByteWriter) throws(DecodeError) {
         try Record.encode(self.records, into: &writer)
         for lineage in self.lineages { lineage.encode(into: &writer) }
         self.forgotten.encode(into: &writer)
@@ -156,7 +156,7 @@ package struct RecordBatch<Record: GossipedRecord>: Hashable, Sendable {
     }
 
     /// Reads what `encode` wrote. Throws unless the batch `hasOrigins`, because it would have a shorter encoding.
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         self.init(permanent: try Record.list(decoding: &reader))
         for index in self.lineages.indices { self.lineages[index] = try RecordLineage(decoding: &reader) }
         self.forgotten = try OriginSet(decoding: &reader)

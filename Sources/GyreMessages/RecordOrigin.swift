@@ -1,34 +1,34 @@
-package import GyreBase
+public import GyreBase
 
 /// Identifies one creation of a gossiped record (docs/internals/access.md#forgetting-removed-records).
-package struct RecordOrigin: Hashable, Comparable, Sendable {
+public struct RecordOrigin: Hashable, Comparable, Sendable {
     /// The `RecordBatch.latestStamp` after the creation, which orders the origins of one record by age.
-    package let stamp: UInt64
+    public let stamp: UInt64
     /// A random number that identifies the process that created the record.
-    package let series: UInt64
+    public let series: UInt64
     /// Counts the creations of that process without gaps, so that a set of origins compresses to few ranges.
-    package let number: UInt64
+    public let number: UInt64
 
-    package init(stamp: UInt64, series: UInt64, number: UInt64) {
+    public init(stamp: UInt64, series: UInt64, number: UInt64) {
         self.stamp = stamp
         self.series = series
         self.number = number
     }
 
     /// Older origins come first.
-    package static func < (a: Self, b: Self) -> Bool {
+    public static func < (a: Self, b: Self) -> Bool {
         (a.stamp, a.series, a.number) < (b.stamp, b.series, b.number)
     }
 }
 
 extension RecordOrigin: Field {
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         writer.writeVarint(self.stamp)
         writer.writeInteger(self.series)
         writer.writeVarint(self.number)
     }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         self.stamp = try reader.readVarint()
         self.series = try reader.readFixed()
         self.number = try reader.readVarint()
@@ -36,12 +36,12 @@ extension RecordOrigin: Field {
 }
 
 /// Issues the origins of one table in one process.
-package struct OriginSeries: Sendable {
+public struct OriginSeries: Sendable {
     private let id: UInt64
     private var count: UInt64 = 0
 
     /// `id` must not come from the disk, because a disk that is restored from a copy would then repeat origins.
-    package init(id: UInt64) { self.id = id }
+    public init(id: UInt64) { self.id = id }
 
     mutating func next(stamp: UInt64) -> RecordOrigin {
         self.count += 1
@@ -50,21 +50,21 @@ package struct OriginSeries: Sendable {
 }
 
 /// The creations that a gossiped record descends from. The record exists until all of them are forgotten.
-package struct RecordLineage: Hashable, Sendable {
+public struct RecordLineage: Hashable, Sendable {
     /// The origins, oldest first. There are several if the record was created concurrently, or again after a removal.
-    package let origins: [RecordOrigin]
+    public let origins: [RecordOrigin]
     /// The `RecordBatch.latestStamp` after the last change, which orders removed records by age.
-    package let stamp: UInt64
+    public let stamp: UInt64
 
     /// The lineage of a record that is never forgotten, because some copy of it may have no origin.
-    package static let permanent = RecordLineage(origins: [], stamp: 0)
+    public static let permanent = RecordLineage(origins: [], stamp: 0)
 
-    package init(origins: [RecordOrigin], stamp: UInt64) {
+    public init(origins: [RecordOrigin], stamp: UInt64) {
         self.origins = origins
         self.stamp = stamp
     }
 
-    package var isPermanent: Bool { self.origins.isEmpty }
+    public var isPermanent: Bool { self.origins.isEmpty }
 
     /// Merges the lineages of two records that have the same name.
     func merged(with other: RecordLineage) -> RecordLineage {
@@ -84,12 +84,12 @@ package struct RecordLineage: Hashable, Sendable {
 
 extension RecordLineage: Field {
     /// Appends the origins, and then the stamp unless the lineage is permanent.
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         self.origins.encode(into: &writer)
         if !self.isPermanent { writer.writeVarint(self.stamp) }
     }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         let origins: [RecordOrigin] = try reader.read()
         guard zip(origins, origins.dropFirst()).allSatisfy({ $0 < $1 }) else { throw .invalid(field: "origin order") }
         self.origins = origins

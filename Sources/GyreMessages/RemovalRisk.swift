@@ -1,8 +1,8 @@
-package import GyreBase
+public import GyreBase
 import GyreRing
 
 /// The reasons why removing or replacing nodes needs `--force` (docs/internals/ring.md#removals).
-package struct RemovalRisk: Hashable, Sendable {
+public struct RemovalRisk: Hashable, Sendable {
     /// The number of nodes whose data is given up, including earlier ones that are not rebuilt yet. It is 0 if the
     /// command itself gives up none.
     private let lostNodes: Int
@@ -15,7 +15,7 @@ package struct RemovalRisk: Hashable, Sendable {
     ///   - gone: the nodes that depart without handing over their data.
     ///   - writes: the smallest W of any bucket and member.
     ///   - isReachable: whether the node that checks the command can reach a member.
-    package init(of gone: [NodeID], _ replicas: ReplicaHolders, writes: Int, isReachable: (NodeID) -> Bool) {
+    public init(of gone: [NodeID], _ replicas: ReplicaHolders, writes: Int, isReachable: (NodeID) -> Bool) {
         let departing = gone.filter { !replicas.isRemoved($0) }.map { replicas.acting(for: $0) }
         let storing = replicas.storingNodes
         let lost = storing.count { departing.contains($0) || !replicas.hasCopy($0) }
@@ -27,13 +27,13 @@ package struct RemovalRisk: Hashable, Sendable {
     }
 
     /// Whether an acknowledged write may exist only on the lost nodes.
-    package var mayLoseWrites: Bool { self.lostNodes >= max(1, self.writes) }
+    public var mayLoseWrites: Bool { self.lostNodes >= max(1, self.writes) }
 
     /// The number of partitions that may lose writes. Any node can store hints for any key, so it is all or none.
-    package var partitions: Int { self.mayLoseWrites ? self.partitionCount : 0 }
+    public var partitions: Int { self.mayLoseWrites ? self.partitionCount : 0 }
 
     /// The warning for the operator; nil if no write is at risk.
-    package var warning: String? {
+    public var warning: String? {
         guard self.mayLoseWrites else { return nil }
         let (nodes, them) = self.lostNodes == 1 ? ("1 node", "that node") : ("\(self.lostNodes) nodes", "those nodes")
         return "the cluster loses the data of \(nodes), and the smallest W of any bucket or node is \(self.writes). "
@@ -41,7 +41,7 @@ package struct RemovalRisk: Hashable, Sendable {
     }
 
     /// The message that refuses the operation, and suggests running `command` with `--force`; nil if it is safe.
-    package func refusal(of command: String) -> String? {
+    public func refusal(of command: String) -> String? {
         if let warning = self.warning {
             return "nothing was changed, because \(warning). If possible, start or reconnect a node that is down. "
                 + "To accept the loss, run: \(command) --force"

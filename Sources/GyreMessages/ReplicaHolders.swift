@@ -1,9 +1,9 @@
-package import GyreBase
-package import GyreMembership
-package import GyreRing
+public import GyreBase
+public import GyreMembership
+public import GyreRing
 
 /// The nodes whose disks hold each partition, according to the ring and the member records.
-package struct ReplicaHolders: Sendable {
+public struct ReplicaHolders: Sendable {
     private let base: Ring
     private let next: Ring?
     private let state: RingState
@@ -18,7 +18,7 @@ package struct ReplicaHolders: Sendable {
     /// - Parameters:
     ///   - base: the current owners.
     ///   - next: the owners after the change that `state` describes.
-    package init(base: Ring, next: Ring?, state: RingState, members: [MemberRecord]) {
+    public init(base: Ring, next: Ring?, state: RingState, members: [MemberRecord]) {
         let substitutes = Dictionary(members.compactMap { new in new.replaces.map { ($0, new.node) } }) { min($0, $1) }
         self.base = base
         self.next = next
@@ -30,7 +30,7 @@ package struct ReplicaHolders: Sendable {
     }
 
     /// The node that acts for `node`: itself, or the last one in its chain of substitutes.
-    package func acting(for node: NodeID) -> NodeID {
+    public func acting(for node: NodeID) -> NodeID {
         var acting = node
         // The loop is bounded, because forged member records may form a cycle.
         for _ in 0..<self.substitutes.count {
@@ -60,7 +60,7 @@ package struct ReplicaHolders: Sendable {
     }
 
     /// The current owners, and the future owners that have fetched the partition, each once.
-    package func holders(of partition: PartitionID) -> [NodeID] {
+    public func holders(of partition: PartitionID) -> [NodeID] {
         let owners = self.owners(of: partition)
         let future = (self.next?.owners(of: partition) ?? []).map { self.acting(for: $0) }
         return owners + future.filter { !owners.contains($0) && self.hasFetched($0) }
@@ -72,5 +72,5 @@ package struct ReplicaHolders: Sendable {
     func isRebuilding(_ node: NodeID) -> Bool { self.rebuilding.contains(node) }
 
     /// Whether the copies on `node` count: it has not been removed, and is not rebuilding.
-    package func hasCopy(_ node: NodeID) -> Bool { !self.removed.contains(node) && !self.isRebuilding(node) }
+    public func hasCopy(_ node: NodeID) -> Bool { !self.removed.contains(node) && !self.isRebuilding(node) }
 }

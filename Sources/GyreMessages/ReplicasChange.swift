@@ -1,15 +1,15 @@
-package import GyreBase
-package import GyreMembership
-package import GyreRing
+public import GyreBase
+public import GyreMembership
+public import GyreRing
 
 /// Validates a request to change N. The planner and the proposing node share it, so that they refuse with the same
 /// messages.
-package struct ReplicasChange: Sendable {
+public struct ReplicasChange: Sendable {
     /// The valid values of N.
-    package static let counts = RingOptions.replicasRange
+    public static let counts = RingOptions.replicasRange
 
     /// The refusal while another ring change is in progress.
-    package static let busy = "a ring change is already in progress; 'gyre status' shows its progress"
+    public static let busy = "a ring change is already in progress; 'gyre status' shows its progress"
 
     private let count: Int
     /// The N that applies when the change in progress is complete.
@@ -18,7 +18,7 @@ package struct ReplicasChange: Sendable {
     private let members: [MemberRecord]
 
     /// - Parameter setting: the N to use if `state` does not record one.
-    package init(to count: Int, from setting: Int, state: RingState, members: [MemberRecord]) {
+    public init(to count: Int, from setting: Int, state: RingState, members: [MemberRecord]) {
         self.count = count
         self.coming = state.nextReplicas ?? state.replicas ?? setting
         self.state = state
@@ -26,14 +26,14 @@ package struct ReplicasChange: Sendable {
     }
 
     /// Whether N already has the requested value, or is being changed to it.
-    package var isGranted: Bool { self.state.version > 0 && self.count == self.coming }
+    public var isGranted: Bool { self.state.version > 0 && self.count == self.coming }
 
     /// Returns a human-readable reason why the change cannot start now, or nil if it can start or already has.
     ///
     /// - Parameters:
     ///   - nodes: the number of owners in the next ring.
     ///   - silent: the owners that cannot be reached.
-    package func objection(nodes: Int, silent: [NodeID]) -> String? {
+    public func objection(nodes: Int, silent: [NodeID]) -> String? {
         guard self.state.version > 0 else { return "the cluster is still forming; try again in a moment" }
         if self.isGranted { return nil }
         guard self.state.next == nil else { return Self.busy }

@@ -1,6 +1,6 @@
-package import GyreBase
-package import GyreCausality
-package import NIOCore
+public import GyreBase
+public import GyreCausality
+public import NIOCore
 
 /// Records that a restore has written, or was about to write, a version of a key. A later restore removes a key only if
 /// it has such a note.
@@ -8,7 +8,7 @@ package import NIOCore
 /// A note is made only for a version that the cluster did not have. Clients cannot choose the timestamp of a write, so
 /// any version found later with that timestamp and value came from a restore. The encoding must never change (see
 /// docs/internals/storage-format.md).
-package struct RestoreNote: Hashable, Sendable {
+public struct RestoreNote: Hashable, Sendable {
     /// "GYRN", then the version of the format.
     private static let magic: UInt32 = 0x4759_524E
     private static let version: UInt8 = 1
@@ -18,18 +18,18 @@ package struct RestoreNote: Hashable, Sendable {
     private static let bucket = RestoreNoteKeys.bucket
     private static let keyStart = RestoreNoteKeys.prefix
     /// The pseudo-partition whose pages contain the notes about bucket properties. No real partition has this number.
-    package static let partitionOfBuckets = Int(UInt32.max)
+    public static let partitionOfBuckets = Int(UInt32.max)
 
-    package var name: ObjectName
+    public var name: ObjectName
     /// A hash of the timestamp and the value of the version.
-    package var fingerprint: UInt64
+    public var fingerprint: UInt64
     /// The ID of one node of the cluster that was backed up, which identifies that cluster. Later backups of the
     /// cluster also list this node, even after its removal.
-    package var source: NodeID
+    public var source: NodeID
     /// When the backup began.
-    package var beganMilliseconds: UInt64
+    public var beganMilliseconds: UInt64
 
-    package init(name: ObjectName, fingerprint: UInt64, source: NodeID, beganMilliseconds: UInt64) {
+    public init(name: ObjectName, fingerprint: UInt64, source: NodeID, beganMilliseconds: UInt64) {
         self.name = name
         self.fingerprint = fingerprint
         self.source = source
@@ -37,12 +37,12 @@ package struct RestoreNote: Hashable, Sendable {
     }
 
     /// Hashes the timestamp and the value of a version.
-    package static func fingerprint(of version: Version) -> UInt64 {
+    public static func fingerprint(of version: Version) -> UInt64 {
         StableHash.xxh3(version.value, seed: version.time.rawValue)
     }
 
     /// Hashes the properties of a bucket and the counter of the change that set them.
-    package static func fingerprint(of properties: BucketProperties, counter: UInt64) -> UInt64 {
+    public static func fingerprint(of properties: BucketProperties, counter: UInt64) -> UInt64 {
         var out = ByteWriter()
         properties.encode(into: &out)
         return StableHash.xxh3(out.finish(), seed: counter)
@@ -51,14 +51,14 @@ package struct RestoreNote: Hashable, Sendable {
     // MARK: - Pages
 
     /// The key that stores one page of the notes for one partition of a backup.
-    package static func name(ofPage page: Int, partition: Int) throws -> ObjectName {
+    public static func name(ofPage page: Int, partition: Int) throws -> ObjectName {
         try ObjectName(
             bucket: ByteBuffer(string: Self.bucket), key: ByteBuffer(string: "\(Self.keyStart)\(partition)/\(page)"))
     }
 
     /// Whether `name` is the key of a page. Notes are valid only in their own cluster, so backups do not carry them to
     /// another.
-    package static func isPage(_ name: ObjectName) -> Bool {
+    public static func isPage(_ name: ObjectName) -> Bool {
         guard name.bucket.readableBytesView.elementsEqual(Self.bucket.utf8),
             name.key.readableBytesView.starts(with: Self.keyStart.utf8)
         else { return false }
@@ -69,7 +69,7 @@ package struct RestoreNote: Hashable, Sendable {
 
     /// Encodes notes as pages. A page has the magic and the version, followed by notes: name, fingerprint (8), source
     /// (8), varint start time.
-    package static func pages(of notes: some Sequence<RestoreNote>) -> [ByteBuffer] {
+    public static func pages(of notes: some Sequence<RestoreNote>) -> [ByteBuffer] {
         let sorted = notes.sorted {
             ($0.name, $0.fingerprint, $0.source, $0.beganMilliseconds)
                 < ($1.name, $1.fingerprint, $1.source, $1.beganMilliseconds)
@@ -92,7 +92,7 @@ package struct RestoreNote: Hashable, Sendable {
     }
 
     /// Reads one of `pages`.
-    package static func list(decoding page: ByteBuffer) throws(DecodeError) -> [RestoreNote] {
+    public static func list(decoding page: ByteBuffer) throws(DecodeError) -> [RestoreNote] {
         var reader = ByteReader(page)
         guard try reader.readFixed(as: UInt32.self) == Self.magic else { throw .invalid(field: "magic") }
         guard try reader.readFixed(as: UInt8.self) == Self.version else { throw .invalid(field: "version") }

@@ -1,9 +1,9 @@
-package import GyreBase
-package import GyreRing
-package import NIOCore
+public import GyreBase
+public import GyreRing
+public import NIOCore
 
 /// What nodes tell each other about a change of the ring. Safe to receive twice and in any order.
-package enum RingMessage: Hashable, Sendable {
+public enum RingMessage: Hashable, Sendable {
     /// The hash of the sender's ring state. A receiver whose state differs answers with its own.
     case digest(UInt64)
     /// The ring state that the sender has on disk. If `wantsRest` is true, a receiver with newer information sends its
@@ -41,7 +41,7 @@ extension RingState {
     /// Appends the cluster ID if there is one, the encoding's version byte, the current and next N if the state has
     /// them, the ring version, the owners, and the kind of change. During a change, the next owners and the
     /// `RingMark`s follow, and then the excused identities and the marks of a cancellation.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         if let id = self.anyClusterID {
             buffer.writeInteger(self.clusterID == nil ? Self.proposedIDPrefix : Self.committedIDPrefix)
             buffer.writeInteger(id.rawValue)
@@ -69,7 +69,7 @@ extension RingState {
     }
 
     /// Reads what `encode` wrote; refuses lists out of order, too long, or with weights and zones out of bounds.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let first = try buffer.readFixed(as: UInt8.self)
         guard first == Self.committedIDPrefix || first == Self.proposedIDPrefix else {
             try self.init(versionByte: first, clusterID: nil, decoding: &buffer)
@@ -140,12 +140,12 @@ extension RingState {
     }
 
     /// A hash of the encoding. Equal states have equal hashes.
-    package var hash: UInt64 {
+    public var hash: UInt64 {
         StableHash.xxh3(self.document)
     }
 
     /// The encoding in a buffer of its own.
-    package var document: ByteBuffer {
+    public var document: ByteBuffer {
         var writer = ByteWriter()
         self.encode(into: &writer)
         return writer.finish()
@@ -209,7 +209,7 @@ extension RingMessage {
     }
 
     /// Appends the kind, then hash or state.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         switch self {
         case .digest(let hash):
             buffer.writeInteger(Kind.digest)
@@ -221,7 +221,7 @@ extension RingMessage {
     }
 
     /// Reads what `encode` wrote.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let kind = try buffer.readFixed(as: UInt8.self)
         switch kind {
         case Kind.digest: self = .digest(try buffer.readFixed(as: UInt64.self))

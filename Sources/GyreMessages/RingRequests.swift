@@ -1,8 +1,8 @@
-package import GyreBase
-package import GyreRing
+public import GyreBase
+public import GyreRing
 
 /// An operator's request about the ring. The node that executes it answers with its `RingReport`.
-package enum RingRequest: Hashable, Sendable {
+public enum RingRequest: Hashable, Sendable {
     /// Returns the report without changing anything.
     case report
     /// Admits a node that was started with the instruction to wait for `gyre join`.
@@ -26,12 +26,12 @@ package enum RingRequest: Hashable, Sendable {
     case takeOver(NodeID, of: NodeID)
 
     /// The refusal to cancel a proposal that is not cancelable.
-    package static let uncancelable =
+    public static let uncancelable =
         "this ring change cannot be canceled, because it gives the cluster its ID or began before an upgrade; "
         + "start or remove the nodes that are down, so that it can finish"
 
     /// The node that must execute the request; nil if any node can.
-    package var subject: NodeID? {
+    public var subject: NodeID? {
         switch self {
         case .report, .remove, .replicas, .cancel: nil
         case .join(let node), .leave(let node, _), .takePlace(let node, _), .withdraw(let node), .takeOver(let node, _):
@@ -41,32 +41,32 @@ package enum RingRequest: Hashable, Sendable {
 }
 
 /// The ring as one node sees it, and that node's progress in a ring change.
-package struct RingReport: Hashable, Sendable {
-    package var state: RingState
+public struct RingReport: Hashable, Sendable {
+    public var state: RingState
     /// The nodes that the change is waiting for at its current stage; empty if no change is in progress.
-    package var waitsFor: [NodeID]
+    public var waitsFor: [NodeID]
     /// The number of partitions that the node gains in the change.
-    package var partitionsGained: UInt64
+    public var partitionsGained: UInt64
     /// The number of gained partitions that are still incomplete.
-    package var partitionsMissing: UInt64
+    public var partitionsMissing: UInt64
     /// The number of partitions that the node no longer owns but still has data for.
-    package var partitionsForeign: UInt64
+    public var partitionsForeign: UInt64
     /// The number of bytes fetched for the change so far.
-    package var bytesFetched: UInt64
+    public var bytesFetched: UInt64
     /// The number of objects fetched for the change so far.
-    package var keysFetched: UInt64
+    public var keysFetched: UInt64
     /// How long the node has been fetching, in milliseconds.
-    package var elapsedMilliseconds: UInt64
+    public var elapsedMilliseconds: UInt64
 
     /// Whether a ring change is in progress.
-    package var isChanging: Bool { self.state.next != nil }
-    package var isCancelable: Bool { self.state.isCancelable }
-    package var isCanceling: Bool { self.state.isCanceling }
-    package var isChangingReplicas: Bool { self.state.nextReplicas != nil }
+    public var isChanging: Bool { self.state.next != nil }
+    public var isCancelable: Bool { self.state.isCancelable }
+    public var isCanceling: Bool { self.state.isCanceling }
+    public var isChangingReplicas: Bool { self.state.nextReplicas != nil }
     /// Whether the cluster has formed. From then on, ownership changes only through staged ring changes.
-    package var isFormed: Bool { self.state.version > 0 }
+    public var isFormed: Bool { self.state.version > 0 }
 
-    package init(
+    public init(
         state: RingState, waitsFor: [NodeID], partitionsGained: UInt64 = 0, partitionsMissing: UInt64 = 0,
         partitionsForeign: UInt64 = 0, bytesFetched: UInt64 = 0, keysFetched: UInt64 = 0,
         elapsedMilliseconds: UInt64 = 0
@@ -85,40 +85,40 @@ package struct RingReport: Hashable, Sendable {
 extension StatusReport {
     /// The counter that holds the N with which the answering node was started. It is present only if N was set
     /// explicitly.
-    package static let replicasSetting = "setting_replicas"
+    public static let replicasSetting = "setting_replicas"
     /// Like `replicasSetting`, for R.
-    package static let readsSetting = "setting_reads"
+    public static let readsSetting = "setting_reads"
     /// Like `replicasSetting`, for W.
-    package static let writesSetting = "setting_writes"
+    public static let writesSetting = "setting_writes"
     /// The counter that holds the smallest W of any bucket and member that the node knows.
-    package static let smallestWrites = "smallest_writes"
+    public static let smallestWrites = "smallest_writes"
 
     /// The counter that holds the bytes per second that the node has fetched in the last 10 seconds.
-    package static let transferRate = "transfer_recent_bytes_per_second"
+    public static let transferRate = "transfer_recent_bytes_per_second"
     /// The counter that holds the seconds that the node's fetches still need at their recent pace. It is absent if they
     /// have made no progress in the last 10 seconds.
-    package static let transferSecondsLeft = "transfer_seconds_left"
+    public static let transferSecondsLeft = "transfer_seconds_left"
     /// The counter that holds the disk space that the node lacks for its fetches. It is present only while they are
     /// paused for that reason.
-    package static let transferBytesLacking = "transfer_bytes_lacking"
+    public static let transferBytesLacking = "transfer_bytes_lacking"
     /// The counter of the comparisons that the rebuild of a lost disk still needs. It is absent at other times.
-    package static let rebuildComparisons = "rebuild_comparisons_left"
+    public static let rebuildComparisons = "rebuild_comparisons_left"
     /// The counter that is 1 while `gyre can-stop --wait` runs for the node. It is absent at other times.
-    package static let stopping = "stopping"
+    public static let stopping = "stopping"
     /// The prefix of a counter whose name ends with the ID of a member that the node cannot send requests to.
-    package static let unreachablePrefix = "unreachable_"
+    public static let unreachablePrefix = "unreachable_"
 
     /// The value of the counter `name`; nil if the report does not have it.
-    package func counter(_ name: String) -> UInt64? { self.counters.first { $0.name == name }?.value }
+    public func counter(_ name: String) -> UInt64? { self.counters.first { $0.name == name }?.value }
 
     /// The free space on the node's disk; nil if the node does not report it.
-    package var room: DiskRoom? {
+    public var room: DiskRoom? {
         guard let free = self.counter(Self.diskFree), let size = self.counter(Self.diskSize) else { return nil }
         return DiskRoom(freeBytes: free, sizeBytes: size)
     }
 
     /// The value of one of the three setting counters; nil if the node uses the default.
-    package func setting(_ name: String) -> Int? { self.counter(name).map { Int(clamping: $0) } }
+    public func setting(_ name: String) -> Int? { self.counter(name).map { Int(clamping: $0) } }
 }
 
 /// On the wire, by type:
@@ -147,7 +147,7 @@ extension RingRequest {
     }
 
     /// Appends the kind, followed by the fields listed above.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         switch self {
         case .report: buffer.writeInteger(Kind.report)
         case .join(let node):
@@ -182,7 +182,7 @@ extension RingRequest {
     }
 
     /// Reads what `encode` wrote.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         func node() throws(DecodeError) -> NodeID {
             let value = try buffer.readFixed(as: UInt64.self)
             guard value != 0 else { throw .invalid(field: "node") }
@@ -213,7 +213,7 @@ extension RingRequest {
 /// no longer owns, bytes fetched, keys fetched, and elapsed time in ms.
 extension RingReport {
     /// Appends the state, the awaited nodes, and then the statistics.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         self.state.encode(into: &buffer)
         buffer.writeVarint(UInt64(self.waitsFor.count))
         for node in self.waitsFor { buffer.writeInteger(node.rawValue) }
@@ -224,7 +224,7 @@ extension RingReport {
     }
 
     /// Reads what `encode` wrote.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let state = try RingState(decoding: &buffer)
         let count = try buffer.readVarint()
         guard count <= UInt64(2 * Ring.membersMax) else {

@@ -1,7 +1,7 @@
-package import NIOCore
+public import NIOCore
 
 /// Where Lua scripts are stored, each under its hash.
-package enum ScriptKeys {
+public enum ScriptKeys {
     /// The bucket for scripts. Clients cannot reach it with `SELECT`.
-    package static let bucket = ByteBuffer(string: "redis:scripts")
+    public static let bucket = ByteBuffer(string: "redis:scripts")
 }

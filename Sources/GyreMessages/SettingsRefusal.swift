@@ -1,24 +1,24 @@
 import GyreBase
-package import GyreMembership
+public import GyreMembership
 
 /// Why a node refuses the handshake of another: they belong to different clusters, partition the ring differently, or
 /// one cannot read the other's disk format.
 ///
 /// Both nodes log the reason. The fixed prefix of the text tells the refused node that it has reached a cluster of
 /// which it is not a member.
-package struct SettingsRefusal: Hashable, Sendable {
+public struct SettingsRefusal: Hashable, Sendable {
     private static let beginning = "settings differ: "
 
     /// The placeholder for N that a node sends in a handshake once its ring records N. The `--replicas` settings of the
     /// two nodes are then not compared.
-    package static let replicasOfRing: UInt8 = 0
+    public static let replicasOfRing: UInt8 = 0
 
     /// The text that is sent on the wire.
-    package let reason: String
+    public let reason: String
 
     /// Describes how the settings of the refusing node, at `address`, differ from those of its peer. Returns nil if
     /// they agree.
-    package init?(
+    public init?(
         address: PeerAddress, mine: (cluster: String, partitions: UInt32, replicas: UInt8),
         yours: (cluster: String, partitions: UInt32, replicas: UInt8)
     ) {
@@ -42,7 +42,7 @@ package struct SettingsRefusal: Hashable, Sendable {
     }
 
     /// Creates a refusal for a peer in the region `yours`, because the node at `address` is in a different `region`.
-    package init(address: PeerAddress, region: String, yours: String) {
+    public init(address: PeerAddress, region: String, yours: String) {
         self.reason =
             Self.beginning
             + "the node at \(address) is in region \(region), but the node that contacted it is in region \(yours); "
@@ -50,8 +50,8 @@ package struct SettingsRefusal: Hashable, Sendable {
     }
 
     /// Creates a refusal for any other difference.
-    package init(difference: String) { self.reason = Self.beginning + difference }
+    public init(difference: String) { self.reason = Self.beginning + difference }
 
     /// Whether `reason` is the text of a `SettingsRefusal`.
-    package static func isOne(_ reason: String) -> Bool { reason.hasPrefix(Self.beginning) }
+    public static func isOne(_ reason: String) -> Bool { reason.hasPrefix(Self.beginning) }
 }

@@ -1,30 +1,30 @@
 /// The reasons why a replica may lack acknowledged writes. `gyre status`, `gyre can-stop`, `gyre export`, the decision to
 /// rebuild a store, and the metrics behind the alerts all use this one description.
-package struct Shortfall: OptionSet, Hashable, Sendable {
+public struct Shortfall: OptionSet, Hashable, Sendable {
     /// A table or the manifest is damaged, and has not been salvaged yet.
-    package static let damagedFile = Self(rawValue: 1 << 0)
+    public static let damagedFile = Self(rawValue: 1 << 0)
     /// The node is searching its store for lost records.
-    package static let verifying = Self(rawValue: 1 << 1)
+    public static let verifying = Self(rawValue: 1 << 1)
     /// The node has gaps or corrupt records.
-    package static let lostRecords = Self(rawValue: 1 << 2)
+    public static let lostRecords = Self(rawValue: 1 << 2)
     /// The store was kept although it is an outdated copy.
-    package static let outdated = Self(rawValue: 1 << 3)
+    public static let outdated = Self(rawValue: 1 << 3)
     /// The node is rebuilding a lost disk.
-    package static let rebuilding = Self(rawValue: 1 << 4)
+    public static let rebuilding = Self(rawValue: 1 << 4)
     /// Other nodes have yet to deliver writes that the node has missed.
-    package static let catchingUp = Self(rawValue: 1 << 5)
+    public static let catchingUp = Self(rawValue: 1 << 5)
     /// A file of the store was deleted and cannot be written again, so its contents end with the process.
-    package static let unsavedFile = Self(rawValue: 1 << 6)
+    public static let unsavedFile = Self(rawValue: 1 << 6)
 
     /// The store is known to be damaged.
-    package static let damage: Self = [.damagedFile, .verifying, .lostRecords, .unsavedFile]
+    public static let damage: Self = [.damagedFile, .verifying, .lostRecords, .unsavedFile]
 
-    package let rawValue: UInt8
+    public let rawValue: UInt8
 
-    package init(rawValue: UInt8) { self.rawValue = rawValue }
+    public init(rawValue: UInt8) { self.rawValue = rawValue }
 
     /// What a node's own status counters say about it.
-    package init(_ counters: [StatusReport.Counter]) {
+    public init(_ counters: [StatusReport.Counter]) {
         self = []
         for counter in counters where counter.value > 0 {
             switch counter.name {
@@ -43,14 +43,14 @@ package struct Shortfall: OptionSet, Hashable, Sendable {
 
 extension StatusReport {
     /// The counter that is 1 while the node rebuilds a lost disk.
-    package static let rebuildingDisk = "rebuilding_disk"
+    public static let rebuildingDisk = "rebuilding_disk"
     /// The counter that is 1 while the node knows that other nodes have writes for it.
-    package static let catchingUp = "catching_up"
+    public static let catchingUp = "catching_up"
     /// The counter that is 1 while only the node's process has the contents of a deleted file.
-    package static let unsavedFile = "unsaved_file"
+    public static let unsavedFile = "unsaved_file"
     /// The prefix of the counter that is 1 while the node has a lasting backlog for another. That node's ID follows.
-    package static let backlogPrefix = "backlog_for_"
+    public static let backlogPrefix = "backlog_for_"
 
     /// What the node knows that it lacks.
-    package var shortfall: Shortfall { Shortfall(self.counters) }
+    public var shortfall: Shortfall { Shortfall(self.counters) }
 }

@@ -3,7 +3,7 @@ import GyreRing
 
 extension StatusReport {
     /// The number of virtual nodes that `member` has on the ring. Nodes do not report it, because it follows from the weights.
-    package func virtualNodes(of member: MemberView) -> Int {
+    public func virtualNodes(of member: MemberView) -> Int {
         let onRing = self.members.filter { $0.ownedSlots > 0 || $0.record.state.ownsRanges }
         let totalWeight = onRing.reduce(0) { $0 + Int($1.record.weight) }
         return VirtualNodes.count(weight: Int(member.record.weight), totalWeight: totalWeight)

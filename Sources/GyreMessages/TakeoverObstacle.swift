@@ -1,7 +1,7 @@
 /// Why a node that is waiting to join does not take over from a dead owner with another name yet.
 ///
 /// The raw values are sent in status reports. Never renumber them.
-package enum TakeoverObstacle: UInt64, Hashable, Sendable {
+public enum TakeoverObstacle: UInt64, Hashable, Sendable {
     /// The node runs with `--replace-after off`.
     case disabled = 1
     /// A second owner is down, unreachable or removed.
@@ -24,12 +24,12 @@ package enum TakeoverObstacle: UInt64, Hashable, Sendable {
     case delay = 10
 
     /// The status counter whose value is the obstacle.
-    package static let counter = "takeover_obstacle"
+    public static let counter = "takeover_obstacle"
     /// The status counter for the rest of the delay.
-    package static let delayCounter = "takeover_delay_milliseconds"
+    public static let delayCounter = "takeover_delay_milliseconds"
 
     /// The obstacle that a node reports; nil if it is not waiting beside a dead owner.
-    package init?(_ report: StatusReport) {
+    public init?(_ report: StatusReport) {
         guard let counter = report.counters.first(where: { $0.name == Self.counter }) else { return nil }
         self.init(rawValue: counter.value)
     }

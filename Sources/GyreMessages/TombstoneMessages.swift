@@ -1,27 +1,27 @@
-package import GyreBase
+public import GyreBase
 
 /// Identifies a tombstone by the token of its object and the digest of its record, so that owners can compare it.
-package struct TombstoneMark: Hashable, Comparable, Sendable {
+public struct TombstoneMark: Hashable, Comparable, Sendable {
     /// The maximum number of marks in one message.
-    package static let countMax = 65_536
+    public static let countMax = 65_536
 
     /// The object's token.
-    package let token: Token
+    public let token: Token
     /// The digest of the record.
-    package let digest: UInt64
+    public let digest: UInt64
 
-    package init(token: Token, digest: UInt64) {
+    public init(token: Token, digest: UInt64) {
         self.token = token
         self.digest = digest
     }
 
     /// Orders marks by token, then by digest.
-    package static func < (a: Self, b: Self) -> Bool { (a.token, a.digest) < (b.token, b.digest) }
+    public static func < (a: Self, b: Self) -> Bool { (a.token, a.digest) < (b.token, b.digest) }
 }
 
 /// The messages of tombstone collection, in protocol order (docs/internals/repair.md#garbage-collection). One member,
 /// the leader, runs and numbers the rounds.
-package enum TombstoneMessage: Hashable, Sendable {
+public enum TombstoneMessage: Hashable, Sendable {
     /// From the leader: list your tombstones, starting at a token. `view` is a hash of the members and their
     /// partitions.
     case list(round: UInt64, view: UInt64, from: Token, countMax: UInt32)
@@ -41,7 +41,7 @@ package enum TombstoneMessage: Hashable, Sendable {
     case refused(round: UInt64)
 
     /// The round that the message belongs to.
-    package var round: UInt64 {
+    public var round: UInt64 {
         switch self {
         case .list(let round, _, _, _), .listed(let round, _, _), .marker(let round),
             .quiet(let round), .drop(let round, _), .refused(let round), .finish(let round, _):

@@ -2,23 +2,23 @@
 /// a planned change can be estimated.
 ///
 /// The defaults describe a node with two processors, and apply to versions that do not report their rates.
-package struct TransferPace: Hashable, Sendable {
+public struct TransferPace: Hashable, Sendable {
     /// The minimum share of the moving partitions that a node must gain to fetch at the rate `keysAlone`.
-    package static let aloneShareLeast = 0.5
+    public static let aloneShareLeast = 0.5
     /// Without this counter, the previous release divides `keysShared` among the nodes.
     private static let perNodeCounter = "pace_per_node"
 
     /// Keys fetched per second when the node gains most of the moving partitions.
-    package var keysAlone: UInt64 = 57_000
+    public var keysAlone: UInt64 = 57_000
     /// Keys per second for each of several nodes that gain partitions.
-    package var keysShared: UInt64 = 20_000
+    public var keysShared: UInt64 = 20_000
     /// Bytes fetched per second.
-    package var bytes: UInt64 = 64 << 20
+    public var bytes: UInt64 = 64 << 20
     /// Steps per second, summed over all partitions that the node hands over. A step either compares a partition with
     /// one owner, or deletes one page of keys.
-    package var handoverSteps: UInt64 = 200
+    public var handoverSteps: UInt64 = 200
     /// The number of keys that one step of a handover deletes.
-    package var pageKeys: UInt64 = 128
+    public var pageKeys: UInt64 = 128
 
     private static var fields: [(name: String, path: WritableKeyPath<TransferPace, UInt64>)] {
         [
@@ -28,7 +28,7 @@ package struct TransferPace: Hashable, Sendable {
     }
 
     /// Reads the rates from `report`, using the defaults for missing ones. Every rate is at least 1.
-    package init(_ report: StatusReport? = nil) {
+    public init(_ report: StatusReport? = nil) {
         for (name, path) in Self.fields {
             if let counter = report?.counters.first(where: { $0.name == name }) {
                 self[keyPath: path] = max(1, counter.value)
@@ -37,13 +37,13 @@ package struct TransferPace: Hashable, Sendable {
     }
 
     /// The rates as counters of a status report.
-    package var counters: [StatusReport.Counter] {
+    public var counters: [StatusReport.Counter] {
         Self.fields.map { StatusReport.Counter(name: $0.name, value: self[keyPath: $0.path]) }
             + [StatusReport.Counter(name: Self.perNodeCounter, value: 1)]
     }
 
     /// Keys per second for a node that gains `share` (0 to 1) of all moving partitions.
-    package func keysPerSecond(share: Double) -> Double {
+    public func keysPerSecond(share: Double) -> Double {
         Double(share < Self.aloneShareLeast ? self.keysShared : self.keysAlone)
     }
 }

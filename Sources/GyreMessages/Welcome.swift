@@ -1,22 +1,22 @@
-package import GyreBase
+public import GyreBase
 
 /// What a node tells the peer or client whose handshake it accepts.
-package struct Welcome: Hashable, Sendable {
+public struct Welcome: Hashable, Sendable {
     /// The protocol version that both sides use.
-    package var protocolVersion: UInt16
+    public var protocolVersion: UInt16
     /// The name of the accepting node's cluster.
-    package var cluster: String
+    public var cluster: String
     /// The accepting node.
-    package var node: NodeID
+    public var node: NodeID
     /// The accepting node's region. It is sent only to peers.
-    package var region: String?
+    public var region: String?
     /// The accepting node's cluster ID; nil if it has none yet.
-    package var clusterID: ClusterID?
+    public var clusterID: ClusterID?
     /// The name of an unreachable owner that had the same address as the connecting peer. If the peer's disk was wiped,
     /// this tells it that it was a member of this cluster.
-    package var missingOwner: String?
+    public var missingOwner: String?
 
-    package init(
+    public init(
         protocolVersion: UInt16, cluster: String, node: NodeID, region: String? = nil, clusterID: ClusterID? = nil,
         missingOwner: String? = nil
     ) {
@@ -31,7 +31,7 @@ package struct Welcome: Hashable, Sendable {
 
 extension Hello {
     /// The reason for refusing a node or client that is older than the previous release; nil for any other.
-    package var versionObjection: String? {
+    public var versionObjection: String? {
         guard self.protocolVersion < FormatVersion.previous.rawValue else { return nil }
         return "Gyre \(FormatVersion.currentRelease) does not accept nodes or clients before "
             + "\(FormatVersion.previousRelease); upgrade the program that connects"
@@ -40,7 +40,7 @@ extension Hello {
 
 extension Welcome {
     /// Why this program cannot talk to the accepting node, as a predicate with a remedy; nil if it can.
-    package var versionObjection: String? {
+    public var versionObjection: String? {
         let format = FormatVersion(rawValue: self.protocolVersion)
         if format > .current { return "uses protocol version \(format), which this version does not support" }
         guard format < .previous else { return nil }
@@ -51,7 +51,7 @@ extension Welcome {
 
 extension HelloReply {
     /// Creates the reply for `welcome`. It uses the shortest case that can carry the fields that are set.
-    package init(_ welcome: Welcome) {
+    public init(_ welcome: Welcome) {
         if welcome.clusterID != nil || welcome.missingOwner != nil {
             self = .welcomeWithID(welcome)
         } else if let region = welcome.region {
@@ -63,7 +63,7 @@ extension HelloReply {
     }
 
     /// The content of any kind of welcome; nil for a refusal.
-    package var accepted: Welcome? {
+    public var accepted: Welcome? {
         switch self {
         case .welcome(let version, let cluster, let node):
             Welcome(protocolVersion: version, cluster: cluster, node: node)

@@ -1,11 +1,11 @@
-package import GyreBase
-package import GyreCausality
-package import NIOCore
+public import GyreBase
+public import GyreCausality
+public import NIOCore
 
 extension PutRequest {
     /// Makes the put supersede only the versions in `record`, which was read under the key's lock. A write with a higher
     /// ballot may later discard this put, so the put must not remove versions that it has not read.
-    package mutating func limit(to record: ByteBuffer) {
+    public mutating func limit(to record: ByteBuffer) {
         if case .given(let context) = self.seen, Siblings.context(of: record, descendsFrom: context) { return }
         // A put that replays another region's journal keeps its full context, which must cover the replayed writes.
         // This is safe because a higher ballot never discards such a put.
@@ -21,7 +21,7 @@ extension PutRequest {
 
 extension WriteRequest {
     /// This write as a put, for a bucket that merges concurrent values. A delete becomes a put of an end mark.
-    package var asPut: PutRequest {
+    public var asPut: PutRequest {
         switch self {
         case .put(let put): put
         case .delete(let delete):
@@ -33,7 +33,7 @@ extension WriteRequest {
 
     /// Like `asPut`, for a writer that has first read the siblings `read`. The put gets a later timestamp than those
     /// siblings, and inherits state from the ones that it supersedes (`Heads.prepare`).
-    package func prepared(
+    public func prepared(
         after read: Siblings, readAt time: WallTime, now: WallTime, birth: HybridTime, keepsSiblings: Bool = false
     ) -> PutRequest {
         var put = self.asPut

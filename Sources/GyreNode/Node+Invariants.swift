@@ -4,7 +4,7 @@ import NIOCore
 /// The invariants that hold between steps. They are ordinary code, so they can also be checked in a release build.
 extension Node {
     /// Returns the first violated invariant, or nil. The simulator calls this after each step.
-    package mutating func checkInvariants() -> String? {
+    public mutating func checkInvariants() -> String? {
         guard self.cachedReplies.isEmpty else { return "a reply from the record cache was not handled" }
         do {
             try self.checkWriteTotals()

@@ -1,10 +1,10 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import GyreMembership
+public import GyreMembership
 import GyreMerkle
 import GyreMessages
-package import GyreRing
-package import GyreStorage
+public import GyreRing
+public import GyreStorage
 import NIOCore
 
 /// One node of the cluster. It coordinates puts and gets, stores its share of the ring, and tracks the other members.
@@ -17,25 +17,25 @@ import NIOCore
 /// - An operation in flight is in exactly one table, and ends by its deadline.
 /// - A dot is issued only once, and only below the leased ceiling.
 /// - An update is sent to other replicas only after the local disk has reported it durable or `staged`.
-package struct Node: ~Copyable {
+public struct Node: ~Copyable {
     /// The node's settings. Only `tune` changes them.
-    package internal(set) var options: NodeOptions
+    public internal(set) var options: NodeOptions
     /// This node's ID.
-    package let me: NodeID
+    public let me: NodeID
     /// The cluster's members and their liveness.
-    package internal(set) var membership: Membership
+    public internal(set) var membership: Membership
     /// The assignment of partitions to owners. Reads use this ring.
-    package internal(set) var ring: Ring
+    public internal(set) var ring: Ring
     /// The second ring during a ring change. Writes go to the owners in both rings.
-    package internal(set) var otherRing: Ring?
+    public internal(set) var otherRing: Ring?
     /// The number of completed ring changes.
-    package var ringEpoch: UInt64 { self.ringChange.state.version }
+    public var ringEpoch: UInt64 { self.ringChange.state.version }
     /// Whether this node may store and send what the previous release cannot read. Cached from its member record.
-    package internal(set) var hasAdoptedCurrent: Bool
+    public internal(set) var hasAdoptedCurrent: Bool
     /// Event counts since startup, for status and metrics.
-    package internal(set) var counters = NodeCounters()
+    public internal(set) var counters = NodeCounters()
     /// Answers a read from memory as the disk would answer it now, or returns nil. It must not block or call the node.
-    package var readCache: (ObjectName, ReadDepth) -> CachedRead? = { _, _ in nil }
+    public var readCache: (ObjectName, ReadDepth) -> CachedRead? = { _, _ in nil }
 
     /// The time of the current step, on the local monotonic clock and in cluster time.
     var now: Now
@@ -67,7 +67,7 @@ package struct Node: ~Copyable {
     /// Responses to the requests of clear operations. They are processed at the end of the step.
     var clearAnswers: [ClearAnswer] = []
     /// The progress of clears and backups, as shown to operators.
-    package internal(set) var clientJobs = ClientJobs()
+    public internal(set) var clientJobs = ClientJobs()
     var diskWork: SlotTable<DiskWork>
     var writes = WriteLoad()
     var requestLog: RequestLog
@@ -124,7 +124,7 @@ package struct Node: ~Copyable {
     ///   - authorSeed: A random number for new author IDs, which must not come from the disk.
     /// - Throws: `NodeOptionsError` or `RingError` if a setting is out of range. `BucketDocumentError` or
     ///   `AccessDocumentError` if the stored bucket properties or users cannot be read.
-    package init(
+    public init(
         options: NodeOptions, me: MemberRecord, seeds: [PeerAddress], known: [MemberRecord],
         recovered: RecoveredState, clusterID: ClusterID? = nil, authorSeed: UInt64 = 0, now: Now
     ) throws {
@@ -236,17 +236,17 @@ package struct Node: ~Copyable {
     }
 
     /// Whether the node has reserved dots on disk, so that it can coordinate puts. It may not know the ring yet.
-    package var isServing: Bool { self.dots.isLeased }
+    public var isServing: Bool { self.dots.isLeased }
 
     /// Whether the node accepts reads and writes: the cluster has formed, and this node is an active member of it.
-    package var servesClients: Bool { mutating get { !self.isNoMember } }
+    public var servesClients: Bool { mutating get { !self.isNoMember } }
 
     /// Returns the number of operations in flight, and the limit on that number.
-    package mutating func load() -> (inFlight: Int, most: Int) { (self.inFlight, self.options.inFlightMax) }
+    public mutating func load() -> (inFlight: Int, most: Int) { (self.inFlight, self.options.inFlightMax) }
 
     /// Takes the first step of an incarnation: leases dots and builds the ring from the known members. `localClient` is
     /// the client ID of requests that originate in this process, which are never sent twice.
-    package mutating func start(at now: Now, localClient: UInt64? = nil, into effects: inout [NodeEffect]) {
+    public mutating func start(at now: Now, localClient: UInt64? = nil, into effects: inout [NodeEffect]) {
         swap(&self.effects, &effects)
         defer { swap(&self.effects, &effects) }
         self.now = now
@@ -270,7 +270,7 @@ package struct Node: ~Copyable {
     ///   - now: The monotonic time, which never decreases, and the wall time.
     ///   - random: This node's random number generator.
     ///   - effects: A reusable buffer. Effects are appended in the order in which they must be performed.
-    package mutating func step(
+    public mutating func step(
         _ input: NodeInput, at now: Now, random: inout SeededRandom, into effects: inout [NodeEffect]
     ) {
         swap(&self.effects, &effects)

@@ -1,34 +1,34 @@
-package import GyreBase
-package import GyreMembership
-package import GyreMessages
-package import GyreStorage
-package import NIOCore
+public import GyreBase
+public import GyreMembership
+public import GyreMessages
+public import GyreStorage
+public import NIOCore
 
 /// Identifies where the reply to a client goes. The shell chooses it, and the node treats it as opaque.
-package struct ReplyAddress: Hashable, Sendable {
-    package let connection: UInt64
+public struct ReplyAddress: Hashable, Sendable {
+    public let connection: UInt64
     /// The number of the request on its connection.
-    package let request: UInt64
+    public let request: UInt64
 
-    package init(connection: UInt64, request: UInt64) {
+    public init(connection: UInt64, request: UInt64) {
         self.connection = connection
         self.request = request
     }
 }
 
 /// A plain get that is part of `NodeInput.readRound`.
-package struct RoundGet: Sendable {
+public struct RoundGet: Sendable {
     let address: ReplyAddress
     let name: ObjectName
 
-    package init(_ name: ObjectName, for address: ReplyAddress) {
+    public init(_ name: ObjectName, for address: ReplyAddress) {
         self.address = address
         self.name = name
     }
 }
 
 /// An input to the node's state machine.
-package enum NodeInput: Sendable {
+public enum NodeInput: Sendable {
     /// A client request. `timeout` is the time remaining until its deadline.
     case client(ReplyAddress, ClientRequest, timeout: TimeSpan)
     /// A traced client request. The messages that it causes carry the trace context to other nodes.
@@ -92,7 +92,7 @@ package enum NodeInput: Sendable {
 ///
 /// It sends a coordinated update to other replicas only after the local disk has reported it durable or `staged`. A dot
 /// that another node has seen is therefore never lost while its author ID remains in use.
-package enum NodeEffect: Sendable {
+public enum NodeEffect: Sendable {
     /// Answer a client.
     case reply(ReplyAddress, ClientResponse)
     /// Send a message to a peer. Without a connection the message is dropped, and the node's timeouts handle the loss.
@@ -119,7 +119,7 @@ package enum NodeEffect: Sendable {
 }
 
 /// An event that the node reports to the shell.
-package enum NodeEvent: Hashable, Sendable {
+public enum NodeEvent: Hashable, Sendable {
     /// This node's member state became `normal`.
     case normal
     /// A member was seen for the first time or its liveness changed.

@@ -1,22 +1,22 @@
-package import GyreBase
-package import GyreCausality
-package import GyreMembership
-package import GyreMessages
+public import GyreBase
+public import GyreCausality
+public import GyreMembership
+public import GyreMessages
 
 /// An invalid node setting. The message names the value and the limit.
-package enum NodeOptionsError: Error, Equatable, Sendable, CustomStringConvertible {
+public enum NodeOptionsError: Error, Equatable, Sendable, CustomStringConvertible {
     /// A setting is outside its range.
     case outOfRange(setting: StaticString, value: Int, least: Int, most: Int)
 
     /// The setting, its range and the rejected value.
-    package var description: String {
+    public var description: String {
         switch self {
         case .outOfRange(let setting, let value, let least, let most):
             "\(setting) must be between \(least) and \(most), not \(value)"
         }
     }
 
-    package static func == (a: Self, b: Self) -> Bool {
+    public static func == (a: Self, b: Self) -> Bool {
         switch (a, b) {
         case (.outOfRange(let s, let v, let l, let m), .outOfRange(let t, let w, let k, let n)):
             s.description == t.description && v == w && l == k && m == n
@@ -25,107 +25,107 @@ package enum NodeOptionsError: Error, Equatable, Sendable, CustomStringConvertib
 }
 
 /// The settings of a node, including the limits that the core enforces.
-package struct NodeOptions: Sendable {
+public struct NodeOptions: Sendable {
     /// N, R and W.
-    package var quorum: Quorum
+    public var quorum: Quorum
     /// The cluster's name, 1 to 64 bytes.
-    package var cluster: String
+    public var cluster: String
     /// The number of partitions (Q in the Dynamo paper). It must be a power of two.
-    package var partitionCount = 1_024
+    public var partitionCount = 1_024
     /// The largest value that a client may put. Older disk formats have a lower limit.
-    package var valueBytesMax = 32 << 20
+    public var valueBytesMax = 32 << 20
     /// A collection larger than this is stored as a journal.
-    package var wholeBytesMax = 2 << 10
+    public var wholeBytesMax = 2 << 10
     /// The limits of collections in strict buckets without linked regions.
-    package var strictCollectionLimits = CollectionLimits.large
+    public var strictCollectionLimits = CollectionLimits.large
     /// The maximum number of client and peer operations in flight. Further ones are refused as overloaded.
-    package var inFlightMax = 16_384
+    public var inFlightMax = 16_384
     /// The limit on bytes waiting for the disk, so that a stalled disk cannot exhaust memory. It applies separately to
     /// records from other coordinators and to local puts that have timed out. Further writes are refused as overloaded.
-    package var recordBytesMax = 256 << 20
+    public var recordBytesMax = 256 << 20
     /// The longest timeout that a request may specify.
-    package var timeoutMost = TimeSpan.seconds(60)
+    public var timeoutMost = TimeSpan.seconds(60)
     /// A coordinated request that takes at least this long is reported in an event. Nil disables the reports.
-    package var slowThreshold: TimeSpan?
+    public var slowThreshold: TimeSpan?
     /// How often the shell should send `NodeInput.tick`.
-    package var tickInterval = TimeSpan.milliseconds(10)
+    public var tickInterval = TimeSpan.milliseconds(10)
     /// How often the membership protocol runs its timers.
-    package var membershipTickInterval = TimeSpan.milliseconds(50)
+    public var membershipTickInterval = TimeSpan.milliseconds(50)
     /// The number of dot counters that are reserved on disk at a time.
-    package var leaseBlock: UInt64 = 1 << 17
+    public var leaseBlock: UInt64 = 1 << 17
     /// The minimum time before a slow read is hedged, that is, sent to an additional replica.
-    package var hedgeDelayLeast = TimeSpan.milliseconds(10)
+    public var hedgeDelayLeast = TimeSpan.milliseconds(10)
     /// How long a member must be dead before a node that is waiting to join replaces it. Nil disables automatic
     /// replacement.
-    package var replaceAfter: TimeSpan? = .seconds(600)
+    public var replaceAfter: TimeSpan? = .seconds(600)
     /// The number of finished writes remembered for deduplication. Writes that ended within twice `resendMost` are
     /// remembered even above this limit.
-    package var requestLogMax = 16_384
+    public var requestLogMax = 16_384
     /// How long a finished write is remembered.
-    package var requestLogAge = TimeSpan.seconds(10)
+    public var requestLogAge = TimeSpan.seconds(10)
     /// The longest delay before a forwarded write is resent. A forwarded request is resent once, after half its
     /// timeout, but a write must be resent while its coordinator still recognizes it as a duplicate.
-    package var resendMost = TimeSpan.milliseconds(500)
+    public var resendMost = TimeSpan.milliseconds(500)
     /// How long a node may write an object after reading it under a lock.
-    package var lockLease = TimeSpan.milliseconds(1_500)
+    public var lockLease = TimeSpan.milliseconds(1_500)
     /// How long a restarted node waits before it grants locks. This exceeds the lock lease of every software version,
     /// so that earlier lock holders can finish their writes.
-    package var lockFarewell = TimeSpan.milliseconds(2_200)
+    public var lockFarewell = TimeSpan.milliseconds(2_200)
     /// The maximum number of corrupt records that are healed (rewritten from other replicas) concurrently.
-    package var healsMax = 64
+    public var healsMax = 64
     /// How long an attempt to heal a corrupt record waits for all other replicas.
-    package var healTimeout = TimeSpan.seconds(2)
+    public var healTimeout = TimeSpan.seconds(2)
     /// Whether fallback nodes replace unreachable owners (sloppy quorum, Dynamo §4.6).
-    package var isSloppy = true
+    public var isSloppy = true
     /// Whether a client's write below a majority is refused in a strict bucket. The simulator turns this off to stand for
     /// a node that has not learned yet that the bucket is strict.
-    package var refusesWeakWrites = true
+    public var refusesWeakWrites = true
     /// The `--strict-redis` option; nil if it is not set. It applies only until the cluster has stored a choice.
-    package var isRedisStrict: Bool?
+    public var isRedisStrict: Bool?
     /// The maximum number of writes that still wait for replicas after their client was answered. Above it, a write
     /// stops waiting and stores hints for those replicas.
-    package var answeredMax = 4_096
+    public var answeredMax = 4_096
     /// The maximum total size of the records of answered writes that still wait for replicas.
-    package var answeredBytesMax = 64 << 20
+    public var answeredBytesMax = 64 << 20
     /// How long a write waits for the other replicas if its client timed out before the local disk had stored it.
-    package var lateWriteTimeout = TimeSpan.seconds(1)
+    public var lateWriteTimeout = TimeSpan.seconds(1)
     /// The speed of exchanges, ring changes and hint delivery, as a percentage of their configured rates. It must be
     /// within `paces`.
-    package internal(set) var pace = 100
+    public internal(set) var pace = 100
     /// Whether this node keeps its cluster from adopting a newer format, so that a rollback stays possible.
-    package var holdsFormat = false
+    public var holdsFormat = false
     /// How hints are delivered.
-    package var handoff = HandoffOptions()
+    public var handoff = HandoffOptions()
     /// The settings of the Merkle trees.
-    package var trees = TreeOptions()
+    public var trees = TreeOptions()
     /// How partitions are compared with other owners.
-    package var exchange = ExchangeOptions()
+    public var exchange = ExchangeOptions()
     /// How often the node gossips the hashes of the bucket table and the user table to a random peer.
-    package var spreadInterval = TimeSpan.seconds(10)
+    public var spreadInterval = TimeSpan.seconds(10)
     /// The minimum access mode that this node enforces, regardless of the cluster's mode.
-    package var leastAccess = AccessMode.off
+    public var leastAccess = AccessMode.off
     /// Whether users may authenticate with a certificate. If so, a user can log in without having a secret.
-    package var takesCertificates = false
+    public var takesCertificates = false
     /// The settings for the garbage collection of deleted and expired objects.
-    package var deletion = DeletionOptions()
+    public var deletion = DeletionOptions()
     /// The settings of the region and the change log.
-    package var regions = RegionOptions()
+    public var regions = RegionOptions()
     /// How the ring is changed.
-    package var ringChange = RingChangeOptions()
+    public var ringChange = RingChangeOptions()
     /// How members find each other and notice failures.
-    package var membership = MembershipOptions()
+    public var membership = MembershipOptions()
     /// Whether the only seed is a DNS name that may stand for several nodes. More than N/2 nodes must then found the
     /// cluster.
-    package var hasSharedSeedName = false
+    public var hasSharedSeedName = false
 
     /// Creates options with default values for all other settings.
-    package init(quorum: Quorum, cluster: String) {
+    public init(quorum: Quorum, cluster: String) {
         self.quorum = quorum
         self.cluster = cluster
     }
 
     /// Checks that the settings are within their ranges.
-    package func validate() throws(NodeOptionsError) {
+    public func validate() throws(NodeOptionsError) {
         try Self.check("value bytes", self.valueBytesMax, 1, 64 << 20)
         try Self.check("in flight", self.inFlightMax, 16, 1 << 20)
         try Self.check("request log", self.requestLogMax, 1, 1 << 20)
@@ -143,97 +143,97 @@ package struct NodeOptions: Sendable {
 }
 
 /// Event counts since the node started. Status and metrics read them.
-package struct NodeCounters: Sendable, Equatable {
+public struct NodeCounters: Sendable, Equatable {
     /// Puts and deletes coordinated here that were stored.
-    package var writesStored: UInt64 = 0
+    public var writesStored: UInt64 = 0
     /// Puts and deletes coordinated here that fewer than W replicas acknowledged.
-    package var writesUnknown: UInt64 = 0
+    public var writesUnknown: UInt64 = 0
     /// Gets coordinated here that were answered.
-    package var readsAnswered: UInt64 = 0
+    public var readsAnswered: UInt64 = 0
     /// Operations refused because too few replicas could be reached.
-    package var unavailable: UInt64 = 0
+    public var unavailable: UInt64 = 0
     /// Writes from local clients and copies from other nodes that were refused because a disk was full.
-    package var diskFull: UInt64 = 0
+    public var diskFull: UInt64 = 0
     /// Operations refused because a limit was reached.
-    package var overloaded: UInt64 = 0
+    public var overloaded: UInt64 = 0
     /// Operations that ran out of time.
-    package var timeouts: UInt64 = 0
+    public var timeouts: UInt64 = 0
     /// Locked writes made while most owners of the key were considered dead, so that the lock may not have been
     /// exclusive.
-    package var lockedByFew: UInt64 = 0
+    public var lockedByFew: UInt64 = 0
     /// Operations forwarded to an owner.
-    package var forwards: UInt64 = 0
+    public var forwards: UInt64 = 0
     /// Records sent to stale replicas after a get.
-    package var readRepairs: UInt64 = 0
+    public var readRepairs: UInt64 = 0
     /// Extra replicas asked because one was slow.
-    package var hedges: UInt64 = 0
+    public var hedges: UInt64 = 0
     /// Forwarded reads that were also sent to a second owner.
-    package var forwardHedges: UInt64 = 0
+    public var forwardHedges: UInt64 = 0
     /// How often a peer was found to be slow.
-    package var slowPeersFound: UInt64 = 0
+    public var slowPeersFound: UInt64 = 0
     /// Repeated writes that were answered from the request log.
-    package var deduplicated: UInt64 = 0
+    public var deduplicated: UInt64 = 0
     /// Corrupt records found on the local disk.
-    package var corruptRecords: UInt64 = 0
+    public var corruptRecords: UInt64 = 0
     /// Corrupt records rewritten from other replicas.
-    package var healed: UInt64 = 0
+    public var healed: UInt64 = 0
     /// Invalid messages received from peers.
-    package var malformedMessages: UInt64 = 0
+    public var malformedMessages: UInt64 = 0
     /// Writes that this node made durable for other coordinators.
-    package var replicaWrites: UInt64 = 0
+    public var replicaWrites: UInt64 = 0
     /// Reads that this node answered for other coordinators.
-    package var replicaReads: UInt64 = 0
+    public var replicaReads: UInt64 = 0
     /// Fallbacks asked to replace an owner that failed during a write.
-    package var fallbacks: UInt64 = 0
+    public var fallbacks: UInt64 = 0
     /// Hints made durable here.
-    package var hintsKept: UInt64 = 0
+    public var hintsKept: UInt64 = 0
     /// Hints refused because the size limit for stored hints was reached.
-    package var hintsRefused: UInt64 = 0
+    public var hintsRefused: UInt64 = 0
     /// Merkle leaves that were found to be wrong and were rebuilt.
-    package var leavesCorrected: UInt64 = 0
+    public var leavesCorrected: UInt64 = 0
     /// Merkle tree checkpoints that could not be read.
-    package var checkpointsRefused: UInt64 = 0
+    public var checkpointsRefused: UInt64 = 0
     /// Objects read by scans of the store.
-    package var objectsScanned: UInt64 = 0
+    public var objectsScanned: UInt64 = 0
     /// Objects whose expired versions were removed.
-    package var versionsCollected: UInt64 = 0
+    public var versionsCollected: UInt64 = 0
     /// Tombstones that were garbage-collected on this node.
-    package var tombstonesCollected: UInt64 = 0
+    public var tombstonesCollected: UInt64 = 0
     /// Exchanges led by this node that completed.
-    package var exchangesDone: UInt64 = 0
+    public var exchangesDone: UInt64 = 0
     /// Completed exchanges that found no differences.
-    package var exchangesInSync: UInt64 = 0
+    public var exchangesInSync: UInt64 = 0
     /// Exchanges led by this node that failed.
-    package var exchangesFailed: UInt64 = 0
+    public var exchangesFailed: UInt64 = 0
     /// Bytes sent and received in exchanges led by this node.
-    package var exchangeBytes: UInt64 = 0
+    public var exchangeBytes: UInt64 = 0
     /// Objects repaired by exchanges that this node led.
-    package var keysRepaired: UInt64 = 0
+    public var keysRepaired: UInt64 = 0
     /// Objects removed from this node after their new owners had stored them.
-    package var objectsRemoved: UInt64 = 0
+    public var objectsRemoved: UInt64 = 0
     /// Hints that were stored by their owner and then removed from this node.
-    package var hintsDelivered: UInt64 = 0
+    public var hintsDelivered: UInt64 = 0
     /// Transactions coordinated here that were committed.
-    package var transactionsCommitted: UInt64 = 0
+    public var transactionsCommitted: UInt64 = 0
     /// Transactions whose outcome this node has decided in a recovery.
-    package var transactionsRecovered: UInt64 = 0
+    public var transactionsRecovered: UInt64 = 0
     /// Transactions that ran key by key.
-    package var transactionsNotAtomic: UInt64 = 0
+    public var transactionsNotAtomic: UInt64 = 0
     /// Open transactions that plain reads and writes have stopped waiting for.
-    package var transactionsBypassed: UInt64 = 0
+    public var transactionsBypassed: UInt64 = 0
     /// Batches of `SET`s of strict keys that had to lock their key before the write.
-    package var strictLockedSets: UInt64 = 0
+    public var strictLockedSets: UInt64 = 0
     /// Gets of strict keys that took the lock, because the owners differed or were changing.
-    package var strictLockedReads: UInt64 = 0
+    public var strictLockedReads: UInt64 = 0
     /// Records of strict keys that were stored again before a locked read returned them, because the owners differed.
-    package var strictConfirmations: UInt64 = 0
+    public var strictConfirmations: UInt64 = 0
     /// Hints and repairs of strict keys that were checked with the other owners before they were stored.
-    package var strictVerifications: UInt64 = 0
+    public var strictVerifications: UInt64 = 0
 
-    package init() {}
+    public init() {}
 
     /// The name and value of each counter, in a fixed order.
-    package var named: [(name: String, value: UInt64)] {
+    public var named: [(name: String, value: UInt64)] {
         [
             ("checkpoints_refused", self.checkpointsRefused), ("corrupt_records", self.corruptRecords),
             ("deduplicated", self.deduplicated), ("disk_full_refusals", self.diskFull),

@@ -1,21 +1,21 @@
-package import GyreBase
+public import GyreBase
 import GyreMembership
 
 /// The settings that an operator may change while a node runs.
-package struct Tuning: Hashable, Sendable {
+public struct Tuning: Hashable, Sendable {
     /// See `NodeOptions.slowThreshold`.
-    package var slowThreshold: TimeSpan?
+    public var slowThreshold: TimeSpan?
     /// See `NodeOptions.pace`.
-    package var pace: Int
+    public var pace: Int
     /// The approximate interval at which each partition is compared with each other owner. If it is nil, partitions are
     /// compared only on request.
-    package var antiEntropyInterval: TimeSpan?
+    public var antiEntropyInterval: TimeSpan?
     /// How long one pass of the scrub, the background scan of all stored data, takes.
-    package var scrubPeriod: TimeSpan
+    public var scrubPeriod: TimeSpan
     /// See `NodeOptions.holdsFormat`.
-    package var holdsFormat: Bool
+    public var holdsFormat: Bool
 
-    package init(
+    public init(
         slowThreshold: TimeSpan?, pace: Int, antiEntropyInterval: TimeSpan?, scrubPeriod: TimeSpan,
         holdsFormat: Bool = false
     ) {
@@ -29,10 +29,10 @@ package struct Tuning: Hashable, Sendable {
 
 extension NodeOptions {
     /// The valid range of `pace`, in percent.
-    package static let paces = 1...1_000
+    public static let paces = 1...1_000
 
     /// Applies an operator's settings.
-    package mutating func tune(_ tuning: Tuning) {
+    public mutating func tune(_ tuning: Tuning) {
         self.slowThreshold = tuning.slowThreshold
         self.pace = min(max(tuning.pace, Self.paces.lowerBound), Self.paces.upperBound)
         self.exchange.hasRounds = tuning.antiEntropyInterval != nil

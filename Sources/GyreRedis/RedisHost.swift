@@ -1,10 +1,10 @@
-package import GyreBase
-package import GyreData
-package import GyreMessages
-package import NIOCore
+public import GyreBase
+public import GyreData
+public import GyreMessages
+public import NIOCore
 
 /// The Redis layer's interface to the process that runs a node, which is either the server or the simulator.
-package protocol RedisHost: Store {
+public protocol RedisHost: Store {
     /// The number of other nodes to which this node has a link.
     var peerCount: Int { get }
     /// Whether the node is about to stop or to leave the cluster.
@@ -83,12 +83,12 @@ package protocol RedisHost: Store {
 }
 
 /// The kind of a request in metrics.
-package enum OperationKind: Int, CaseIterable, Sendable {
+public enum OperationKind: Int, CaseIterable, Sendable {
     case put, get, delete, other
 }
 
 /// The connection to one client, over a real or a simulated socket.
-package protocol Connection: AnyObject {
+public protocol Connection: AnyObject {
     /// The client's address with its port.
     var remote: String { get }
     /// The client's IP address without the port.
@@ -111,7 +111,7 @@ package protocol Connection: AnyObject {
 }
 
 /// A command about the process, its users or its connections.
-package enum ServerRequest {
+public enum ServerRequest {
     /// `INFO` with these sections.
     case info([ByteBuffer])
     /// `CONFIG GET` with these patterns.
@@ -129,14 +129,14 @@ package enum ServerRequest {
 }
 
 /// A user name and a secret, together with the other options of `HELLO`.
-package struct Login {
+public struct Login {
     /// The user for an `AUTH` with only a password.
-    package static let standardUser = ByteBuffer(string: "default")
+    public static let standardUser = ByteBuffer(string: "default")
 
-    package let user: ByteBuffer
-    package let secret: ByteBuffer
+    public let user: ByteBuffer
+    public let secret: ByteBuffer
     /// The protocol version after the login, or nil for `AUTH`.
-    package var version: ProtocolVersion?
+    public var version: ProtocolVersion?
     /// The name of the connection after the login.
-    package var name: ByteBuffer?
+    public var name: ByteBuffer?
 }

@@ -1,11 +1,11 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import GyreData
-package import GyreMessages
-package import NIOCore
+public import GyreData
+public import GyreMessages
+public import NIOCore
 
 /// The state that the Redis clients of one node share. Clocks, sockets and threads are provided by the `RedisHost`.
-package final class RedisService {
+public final class RedisService {
     /// The channels for messages between nodes. A client's message is never forwarded on them.
     enum NodeChannel: String, CaseIterable {
         /// Announces blocked clients and filled keys.
@@ -37,11 +37,11 @@ package final class RedisService {
 
     unowned let host: any RedisHost
     /// Runs the transactions of all clients.
-    package let executor: Executor
+    public let executor: Executor
     /// The hot-key statistics, which sample the keys requested over all protocols.
-    package let traffic: KeyTraffic
+    public let traffic: KeyTraffic
     /// The per-command statistics.
-    package let statistics = CommandStatistics()
+    public let statistics = CommandStatistics()
     let memory: any Memory
     /// The part of the memory that requests may take.
     let requests: Account
@@ -50,7 +50,7 @@ package final class RedisService {
     let timeout: TimeSpan
     let watches = Watches()
     /// The entries of `SLOWLOG`.
-    package let slowLog = SlowLog()
+    public let slowLog = SlowLog()
     private(set) lazy var scripts = ScriptStore(self)
     private(set) lazy var functions = FunctionStore(self)
     private(set) lazy var blocked = BlockedClients(self)
@@ -80,7 +80,7 @@ package final class RedisService {
     private var secondAt = Instant.start
 
     /// `requests` is a part of `memory`.
-    package init(_ host: any RedisHost, memory: any Memory, requests: Account, timeouts: Timeouts, clientNumber: UInt64)
+    public init(_ host: any RedisHost, memory: any Memory, requests: Account, timeouts: Timeouts, clientNumber: UInt64)
     {
         (self.host, self.memory, self.requests) = (host, memory, requests)
         (self.clientNumber, self.timeout) = (clientNumber, timeouts.plain)
@@ -90,33 +90,33 @@ package final class RedisService {
     }
 
     /// Whether a stop now would leave a transaction partly written.
-    package var isAmidWrites: Bool { self.outliving > 0 || self.executor.isAmidCommit }
+    public var isAmidWrites: Bool { self.outliving > 0 || self.executor.isAmidCommit }
     /// How many clients wait in commands such as `BLPOP`.
-    package var blockedCount: Int { self.blocked.count }
+    public var blockedCount: Int { self.blocked.count }
     /// The connected client with this `CLIENT ID`.
-    package func client(numbered number: UInt64) -> Client? { self.clients[number]?.client }
+    public func client(numbered number: UInt64) -> Client? { self.clients[number]?.client }
     /// The lines of `INFO clients` about the keys that blocked clients wait for.
-    package var blockedKeyStats: [String] { self.blocked.keyStats }
+    public var blockedKeyStats: [String] { self.blocked.keyStats }
     /// What `CONFIG GET notify-keyspace-events` shows.
-    package var notificationSetting: String { self.notifications.setting.text }
+    public var notificationSetting: String { self.notifications.setting.text }
     /// Whether any client in the cluster is known to have a subscription.
-    package var hasSubscribers: Bool { !self.subscriptions.isEmpty }
+    public var hasSubscribers: Bool { !self.subscriptions.isEmpty }
     /// The number of subscribers with which a `PUBLISH` on this channel replies.
-    package func subscribers(of channel: ByteBuffer, forClusterClient: Bool) -> Int {
+    public func subscribers(of channel: ByteBuffer, forClusterClient: Bool) -> Int {
         self.subscriptions.receivers(of: channel, forClusterClient: forClusterClient)
     }
 
     /// Whether the node answers Redis Cluster clients.
-    package var isClusterNode: Bool { self.clusterSupport != .off }
-    package var clusterSupport: ClusterSupport { self.sentinel.settings?.clusterSupport ?? .off }
+    public var isClusterNode: Bool { self.clusterSupport != .off }
+    public var clusterSupport: ClusterSupport { self.sentinel.settings?.clusterSupport ?? .off }
 
     /// Whether the node has just given up its slots, and must stay reachable to redirect Redis Cluster clients.
-    package var isHandingOverSlots: Bool { self.clusterMode.redirection.isHandingOver }
+    public var isHandingOverSlots: Bool { self.clusterMode.redirection.isHandingOver }
     /// The nodes to which Redis Cluster clients are sent.
-    package var slotHolders: [NodeID] { self.clusterMode.holders.map(\.node) }
+    public var slotHolders: [NodeID] { self.clusterMode.holders.map(\.node) }
 
     /// Whether this node and all its peers are known to sync each write before they acknowledge it.
-    package var allNodesSync: Bool { self.sentinel.unsyncedCount == 0 }
+    public var allNodesSync: Bool { self.sentinel.unsyncedCount == 0 }
 
     /// Whether the cluster is too large for frequent messages to every node.
     var isLargeCluster: Bool { self.host.memberCount > Self.smallClusterMax }
@@ -124,29 +124,29 @@ package final class RedisService {
     // MARK: - Inputs
 
     /// Adopts the value of `notify-keyspace-events` that an earlier process has saved. Returns false if it is malformed.
-    package func restoreNotificationSetting(_ saved: String) -> Bool { self.notifications.restore(saved) }
+    public func restoreNotificationSetting(_ saved: String) -> Bool { self.notifications.restore(saved) }
 
     /// Calls `save` with a line of text whenever `notify-keyspace-events` changes.
-    package func saveNotificationSetting(with save: @escaping (String) -> Void) { self.notifications.save = save }
+    public func saveNotificationSetting(with save: @escaping (String) -> Void) { self.notifications.save = save }
 
     /// Starts answering as a Sentinel, and telling other nodes where this node accepts clients.
-    package func beginSentinel(_ settings: SentinelSettings) { self.sentinel.settings = settings }
+    public func beginSentinel(_ settings: SentinelSettings) { self.sentinel.settings = settings }
 
     /// Call this when the node stops or leaves, before client connections are closed, so that clients learn which node
     /// to use.
-    package func onStopping() { self.sentinel.review() }
+    public func onStopping() { self.sentinel.review() }
 
     /// Gives up the node's slots before a planned stop. The stop should wait while `isHandingOverSlots` is true.
-    package func handOverSlots() {
+    public func handOverSlots() {
         self.sentinel.isAboutToStop = true
         self.sentinel.review()
     }
 
     /// Withdraws or renews the node's Sentinel offer at once.
-    package func onHealthChange() { self.sentinel.review() }
+    public func onHealthChange() { self.sentinel.review() }
 
     /// Call this on every tick of the node.
-    package func onTick() {
+    public func onTick() {
         self.executor.onTick()
         self.sentinel.onTick()
         let now = self.host.instant
@@ -166,7 +166,7 @@ package final class RedisService {
     }
 
     /// Handles a write that the node has acknowledged over any protocol.
-    package func onChange(_ change: Change) {
+    public func onChange(_ change: Change) {
         // The executor's writes are announced in `onCommit`, after the whole transaction and with their commands' event
         // names.
         guard !self.executor.owns(change.id) else { return }
@@ -177,19 +177,19 @@ package final class RedisService {
     }
 
     /// Handles tombstones that garbage collection is about to remove.
-    package func onCollecting(_ marks: [TombstoneMark]) {
+    public func onCollecting(_ marks: [TombstoneMark]) {
         self.executor.onCollecting()
         self.watches.onCollecting(marks, in: self)
     }
 
     /// Reports expired keys to subscribers and tracking clients.
-    package func onExpired(_ names: [ObjectName]) {
+    public func onExpired(_ names: [ObjectName]) {
         for name in names { self.notifications.send(KeyEvent(name, .expired, "expired")) }
         for name in names { self.changeReporter.report(.expired(name)) }
     }
 
     /// Handles a new link to another node, which may have just started.
-    package func onPeerUp(_ node: NodeID) {
+    public func onPeerUp(_ node: NodeID) {
         if !self.linkedPeers.contains(node) { self.linkedPeers = (self.linkedPeers + [node]).sorted() }
         self.notifications.onPeerUp(node)
         self.subscriptionExchange.onPeerUp(node)
@@ -199,7 +199,7 @@ package final class RedisService {
     }
 
     /// Handles a closed link to another node.
-    package func onPeerDown(_ node: NodeID) {
+    public func onPeerDown(_ node: NodeID) {
         self.linkedPeers.removeAll { $0 == node }
         self.subscriptionExchange.onPeerDown(node)
         self.changeReporter.endStream(to: node)
@@ -208,7 +208,7 @@ package final class RedisService {
     }
 
     /// Handles a message from another node.
-    package func receive(_ message: ByteBuffer, on channel: ByteBuffer, from node: NodeID) {
+    public func receive(_ message: ByteBuffer, on channel: ByteBuffer, from node: NodeID) {
         switch NodeChannel(channel) {
         case .filled: self.blocked.receive(message)
         case .scripts: self.scripts.forget()
@@ -283,7 +283,7 @@ package final class RedisService {
     }
 
     /// Publishes a message to the subscribers on all members of this cluster.
-    package func publishInRegion(_ message: ByteBuffer, on channel: ByteBuffer) {
+    public func publishInRegion(_ message: ByteBuffer, on channel: ByteBuffer) {
         if NodeChannel(channel) == nil {
             for node in self.subscriptionExchange.recipients(of: channel) {
                 self.host.send(message, on: channel, to: node)

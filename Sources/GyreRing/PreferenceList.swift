@@ -1,14 +1,14 @@
-package import GyreBase
+public import GyreBase
 
 /// One entry of a preference list.
-package enum Slot: Hashable, Sendable {
+public enum Slot: Hashable, Sendable {
     /// An owner of the partition.
     case primary(NodeID)
     /// A node that takes a hint for an owner that cannot be reached (sloppy quorum, Dynamo §4.6).
     case fallback(NodeID, asFallbackFor: NodeID)
 
     /// The node that receives the requests for this slot.
-    package var node: NodeID {
+    public var node: NodeID {
         switch self {
         case .primary(let node): node
         case .fallback(let node, asFallbackFor: _): node
@@ -17,11 +17,11 @@ package enum Slot: Hashable, Sendable {
 }
 
 /// The nodes that a key's requests go to, in order of preference (Dynamo §4.3).
-package struct PreferenceList: Hashable, Sendable {
+public struct PreferenceList: Hashable, Sendable {
     /// The partition that the key is in.
-    package let partition: PartitionID
+    public let partition: PartitionID
     /// One slot for each owner, in the order of `Ring.owners(of:)`. A slot names the owner or its fallback node.
-    package let slots: [Slot]
+    public let slots: [Slot]
     /// Unreachable owners for which no healthy fallback node is left. They have no slot.
-    package let unreachable: [NodeID]
+    public let unreachable: [NodeID]
 }

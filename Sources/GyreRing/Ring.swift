@@ -1,24 +1,24 @@
-package import GyreBase
+public import GyreBase
 
 /// The assignment of partitions to nodes. It is a pure function of the members, so every node computes the same ring.
 ///
 /// Copies share storage. Safe to use from any thread.
-package struct Ring: Sendable, Equatable {
+public struct Ring: Sendable, Equatable {
     /// The maximum number of members.
-    package static let membersMax = 1_024
+    public static let membersMax = 1_024
 
     /// The members, sorted by `RingMember.place`.
-    package let members: [RingMember]
-    package let options: RingOptions
+    public let members: [RingMember]
+    public let options: RingOptions
     /// The XXH3 hash of the placement. Two nodes compare it to check that they agree on all owners.
-    package let hash: UInt64
+    public let hash: UInt64
     /// The number of owners of each partition: N, or the number of members if that is smaller.
-    package let ownersPerPartition: Int
+    public let ownersPerPartition: Int
     private let flat: [NodeID]
     private let shift: UInt64
 
     /// Computes the placement. `members` may be empty and in any order.
-    package init(members: [RingMember], options: RingOptions) throws(RingError) {
+    public init(members: [RingMember], options: RingOptions) throws(RingError) {
         guard members.count <= Ring.membersMax else {
             throw .tooManyMembers(members.count, countMax: Ring.membersMax)
         }
@@ -41,12 +41,12 @@ package struct Ring: Sendable, Equatable {
     }
 
     /// The partition that contains `token`. Its index is the token's top bits.
-    package func partition(of token: Token) -> PartitionID {
+    public func partition(of token: Token) -> PartitionID {
         PartitionID(index: Int(truncatingIfNeeded: token.rawValue >> self.shift))
     }
 
     /// The owners of `partition` in order of preference: min(N, members) distinct nodes. Allocates nothing.
-    package func owners(of partition: PartitionID) -> ArraySlice<NodeID> {
+    public func owners(of partition: PartitionID) -> ArraySlice<NodeID> {
         let start = partition.index * self.ownersPerPartition
         return self.flat[start..<start + self.ownersPerPartition]
     }
@@ -54,7 +54,7 @@ package struct Ring: Sendable, Equatable {
     /// The owners of the partition of `token`, with each unhealthy owner replaced by a fallback node.
     ///
     /// Fallback nodes are the next distinct healthy nodes clockwise (Dynamo §4.6).
-    package func preferenceList(for token: Token, isHealthy: (NodeID) -> Bool) -> PreferenceList {
+    public func preferenceList(for token: Token, isHealthy: (NodeID) -> Bool) -> PreferenceList {
         let partition = self.partition(of: token)
         let owners = self.owners(of: partition)
         var slots: [Slot] = []
@@ -91,12 +91,12 @@ package struct Ring: Sendable, Equatable {
     }
 
     /// How many of the Q × min(N, members) partition replicas `node` owns.
-    package func share(of node: NodeID) -> RingShare {
+    public func share(of node: NodeID) -> RingShare {
         RingShare(owned: self.flat.count { $0 == node }, total: self.flat.count)
     }
 
     /// Whether `node` owns more here than in `base`. The replacement of a dead node is compared with that node.
-    package func enlargesShare(of node: NodeID, from base: Ring, isDead: (NodeID) -> Bool) -> Bool {
+    public func enlargesShare(of node: NodeID, from base: Ring, isDead: (NodeID) -> Bool) -> Bool {
         let place = self.members.first { $0.node == node }?.place
         let predecessor = base.members.first { $0.place == place && isDead($0.node) }?.node
         return self.share(of: node).owned > base.share(of: predecessor ?? node).owned
@@ -104,9 +104,9 @@ package struct Ring: Sendable, Equatable {
 }
 
 /// A node's share of the ring. It is a ratio of integers, which keeps floating point out of the core.
-package struct RingShare: Hashable, Sendable {
+public struct RingShare: Hashable, Sendable {
     /// The number of partition replicas that the node owns.
-    package let owned: Int
+    public let owned: Int
     /// The number of partition replicas in the ring.
-    package let total: Int
+    public let total: Int
 }

@@ -1,21 +1,21 @@
-package import GyreBase
+public import GyreBase
 
 /// The request to end a ring change with the current owners, and the nodes that have acknowledged it
 /// (docs/internals/ring.md#canceling-a-change).
-package struct RingCancellation: Hashable, Sendable {
+public struct RingCancellation: Hashable, Sendable {
     /// The removed and replaced identities whose `moved` marks do not count, sorted.
-    package private(set) var excused: [NodeID]
+    public private(set) var excused: [NodeID]
     /// The nodes that have acknowledged the cancellation with exactly this `excused` set, sorted.
-    package private(set) var marks: [NodeID]
+    public private(set) var marks: [NodeID]
 
-    package init(excused: [NodeID] = [], marks: [NodeID] = []) {
+    public init(excused: [NodeID] = [], marks: [NodeID] = []) {
         self.excused = Set(excused).sorted()
         self.marks = Set(marks).sorted()
     }
 
     /// Unites the excused sets, and discards marks that were given for a smaller set. A node that gave such a mark may
     /// since have followed the `moved` mark of an identity that it had not excused.
-    package func merged(with other: RingCancellation) -> RingCancellation {
+    public func merged(with other: RingCancellation) -> RingCancellation {
         let excused = Set(self.excused + other.excused).sorted()
         return RingCancellation(
             excused: excused, marks: [self, other].filter { $0.excused == excused }.flatMap(\.marks))

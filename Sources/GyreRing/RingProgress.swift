@@ -1,7 +1,7 @@
-package import GyreBase
+public import GyreBase
 
 /// What one node adds to a ring state.
-package enum RingMove: Hashable, Sendable {
+public enum RingMove: Hashable, Sendable {
     /// Acknowledges a stage.
     case mark(RingStage)
     /// Makes the next owners the current ones.
@@ -14,7 +14,7 @@ package enum RingMove: Hashable, Sendable {
     case revert
 
     /// Whether the node must first finish the operations that it began under an earlier ring.
-    package var isAcknowledgment: Bool {
+    public var isAcknowledgment: Bool {
         switch self {
         case .mark, .markCanceled: true
         case .commit, .cancel, .revert: false
@@ -27,13 +27,13 @@ package enum RingMove: Hashable, Sendable {
 ///
 /// A *new disk* is a node that has replaced a participant, and that the state does not name. A proposal that is not
 /// cancelable follows the rules of older versions, which treat a new disk and its predecessor as one node.
-package struct RingProgress: Sendable {
+public struct RingProgress: Sendable {
     private let state: RingState
     private let roster: RingRoster
     /// The participants that the state names; empty if no change is in progress.
     private let named: [NodeID]
 
-    package init(_ state: RingState, _ roster: RingRoster) {
+    public init(_ state: RingState, _ roster: RingRoster) {
         self.state = state
         self.roster = roster
         self.named = state.next == nil ? [] : state.participants
@@ -54,7 +54,7 @@ package struct RingProgress: Sendable {
     }
 
     /// Whether `node` takes part in the change.
-    package func concerns(_ node: NodeID) -> Bool { self.identities.contains { self.roster.whoActs(for: $0) == node } }
+    public func concerns(_ node: NodeID) -> Bool { self.identities.contains { self.roster.whoActs(for: $0) == node } }
 
     private func isNewDisk(_ node: NodeID) -> Bool {
         self.state.isCancelable && !self.named.contains(node) && self.concerns(node)
@@ -74,10 +74,10 @@ package struct RingProgress: Sendable {
     // MARK: - Stages
 
     /// Whether a change is in progress, and all of its participants have reached `stage`.
-    package func hasReached(_ stage: RingStage) -> Bool { self.state.next != nil && self.laggards(stage).isEmpty }
+    public func hasReached(_ stage: RingStage) -> Bool { self.state.next != nil && self.laggards(stage).isEmpty }
 
     /// Whether no other proposal can win. Only a decided proposal can have a cancellation.
-    package var isDecided: Bool { self.state.cancellation != nil || self.hasReached(.knows) }
+    public var isDecided: Bool { self.state.cancellation != nil || self.hasReached(.knows) }
 
     /// The participants that have not reached `stage`.
     private func laggards(_ stage: RingStage) -> [NodeID] {
@@ -104,7 +104,7 @@ package struct RingProgress: Sendable {
     }
 
     /// The nodes that the change or its cancellation is waiting for.
-    package var awaited: [NodeID] {
+    public var awaited: [NodeID] {
         if self.state.isCanceling { return self.cancellationLaggards }
         let unmarked = self.unmarkedDisks
         guard unmarked.isEmpty else { return unmarked }
@@ -114,7 +114,7 @@ package struct RingProgress: Sendable {
     // MARK: - Reads
 
     /// Whether `node` reads from the next ring.
-    package func readsNext(at node: NodeID) -> Bool {
+    public func readsNext(at node: NodeID) -> Bool {
         guard self.state.isCancelable else { return self.hasReached(.synced) }
         if self.state.isCanceling { return false }
         if self.has(.moved, node) { return true }
@@ -126,7 +126,7 @@ package struct RingProgress: Sendable {
 
     /// Whether `node` is a new disk that must not read at all. Its predecessor may have acknowledged `moved`, so nodes
     /// that do not know of the new disk may already have stopped writing to the ring that it would read.
-    package func mayBeLeftBehind(_ node: NodeID) -> Bool {
+    public func mayBeLeftBehind(_ node: NodeID) -> Bool {
         guard self.isNewDisk(node), !self.readsNext(at: node) else { return false }
         return self.state.marks.contains { mark in
             mark.stage >= .synced && mark.node != node && self.roster.whoActs(for: mark.node) == node
@@ -135,12 +135,12 @@ package struct RingProgress: Sendable {
 
     /// Whether `node` is a new disk that lacks the partitions that it gains. Other nodes may already read them, because
     /// they count the `synced` mark of its predecessor.
-    package func lacksGainedPartitions(_ node: NodeID) -> Bool { self.isNewDisk(node) && !self.has(.synced, node) }
+    public func lacksGainedPartitions(_ node: NodeID) -> Bool { self.isNewDisk(node) && !self.has(.synced, node) }
 
     // MARK: - Moves
 
     /// The move by which `node` cancels the change; nil if it cannot do so now.
-    package func cancellation(by node: NodeID) -> RingMove? {
+    public func cancellation(by node: NodeID) -> RingMove? {
         guard self.state.isCancelable, self.concerns(node), self.isDecided else { return nil }
         return .cancel(excusing: self.identities.flatMap(self.roster.chain).filter(self.roster.isGone))
     }
@@ -148,7 +148,7 @@ package struct RingProgress: Sendable {
     /// The next move of `node`; nil if it has to wait.
     ///
     /// - Parameter isSynced: whether the node has fetched all partitions that it gains.
-    package func move(of node: NodeID, isSynced: Bool) -> RingMove? {
+    public func move(of node: NodeID, isSynced: Bool) -> RingMove? {
         guard self.state.next != nil else { return nil }
         if case .cancel(let gone)? = self.cancellation(by: node), self.mustExcuse(gone) {
             return .cancel(excusing: gone)

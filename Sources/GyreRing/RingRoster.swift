@@ -1,13 +1,13 @@
-package import GyreBase
+public import GyreBase
 
 /// The identities that were removed or replaced, according to one node's member records.
-package struct RingRoster: Hashable, Sendable {
+public struct RingRoster: Hashable, Sendable {
     /// Maps the ID of a replaced node to the ID of its replacement.
-    package struct Substitute: Hashable, Sendable {
-        package let old: NodeID
-        package let new: NodeID
+    public struct Substitute: Hashable, Sendable {
+        public let old: NodeID
+        public let new: NodeID
 
-        package init(old: NodeID, new: NodeID) {
+        public init(old: NodeID, new: NodeID) {
             self.old = old
             self.new = new
         }
@@ -17,28 +17,28 @@ package struct RingRoster: Hashable, Sendable {
     private static let chainMax = 64
 
     /// The removed members, sorted.
-    package let banned: [NodeID]
+    public let banned: [NodeID]
     /// Sorted by the old ID.
     private let substitutes: [Substitute]
 
-    package init(banned: [NodeID] = [], substitutes: [Substitute] = []) {
+    public init(banned: [NodeID] = [], substitutes: [Substitute] = []) {
         self.banned = banned.sorted()
         self.substitutes = substitutes.sorted { ($0.old, $0.new) < ($1.old, $1.new) }
     }
 
     /// Whether `node` has been removed from the cluster. This is cheap while no member is removed.
-    package func isBanned(_ node: NodeID) -> Bool { !self.banned.isEmpty && self.banned.contains(node) }
+    public func isBanned(_ node: NodeID) -> Bool { !self.banned.isEmpty && self.banned.contains(node) }
 
     /// Whether `node` has been removed or replaced.
-    package func isGone(_ node: NodeID) -> Bool { self.isBanned(node) || self.whoActs(for: node) != node }
+    public func isGone(_ node: NodeID) -> Bool { self.isBanned(node) || self.whoActs(for: node) != node }
 
     /// The node that currently acts for `node`: the last one in its chain of replacements, or `node` itself.
-    package func whoActs(for node: NodeID) -> NodeID {
+    public func whoActs(for node: NodeID) -> NodeID {
         self.substitutes.contains { $0.old == node } ? self.chain(from: node).last ?? node : node
     }
 
     /// `node`, followed by its replacements.
-    package func chain(from node: NodeID) -> [NodeID] {
+    public func chain(from node: NodeID) -> [NodeID] {
         var chain = [node]
         while chain.count <= Self.chainMax, let substitute = self.substitutes.first(where: { $0.old == chain.last }) {
             chain.append(substitute.new)
@@ -47,7 +47,7 @@ package struct RingRoster: Hashable, Sendable {
     }
 
     /// `members`, with each replaced node mapped to its current replacement.
-    package func acting(_ members: [RingMember]) -> [RingMember] {
+    public func acting(_ members: [RingMember]) -> [RingMember] {
         if self.substitutes.isEmpty { return members }
         return members.map { member in
             RingMember(

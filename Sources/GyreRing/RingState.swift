@@ -1,9 +1,9 @@
-package import GyreBase
+public import GyreBase
 
 /// A node's progress through a ring change. Each stage includes the earlier ones.
 ///
 /// The raw values are sent and stored. Never renumber them.
-package enum RingStage: UInt8, Hashable, Comparable, Sendable, CaseIterable {
+public enum RingStage: UInt8, Hashable, Comparable, Sendable, CaseIterable {
     /// The node writes to the owners of both rings, and all of its earlier writes have finished.
     case knows = 1
     /// For each partition that it gains, the node has all data written before every participant reached `knows`.
@@ -11,15 +11,15 @@ package enum RingStage: UInt8, Hashable, Comparable, Sendable, CaseIterable {
     /// The node reads from the next ring, and all of its earlier reads have finished.
     case moved = 3
 
-    package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+    public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
 /// The stage that one node has reported for the current ring change.
-package struct RingMark: Hashable, Sendable {
-    package let node: NodeID
-    package var stage: RingStage
+public struct RingMark: Hashable, Sendable {
+    public let node: NodeID
+    public var stage: RingStage
 
-    package init(node: NodeID, stage: RingStage) {
+    public init(node: NodeID, stage: RingStage) {
         self.node = node
         self.stage = stage
     }
@@ -31,38 +31,38 @@ package struct RingMark: Hashable, Sendable {
 /// Version 0 means that the cluster is still forming. The owners are then derived from the member records, and `base`
 /// is empty. Each later version is decided only once, because every owner of the previous version must report a stage
 /// (`RingMark`) for its proposal. Safe to use from any thread.
-package struct RingState: Hashable, Sendable {
+public struct RingState: Hashable, Sendable {
     /// The highest version. Normal increments never reach it, and a forged value stays far from overflow.
-    package static let versionMax: UInt64 = 1 << 62
+    public static let versionMax: UInt64 = 1 << 62
 
     /// The number of completed ring changes.
-    package private(set) var version: UInt64
+    public private(set) var version: UInt64
     /// The current owners, sorted by place. Empty while the version is 0.
-    package private(set) var base: [RingMember]
+    public private(set) var base: [RingMember]
     /// The owners of `version` + 1, sorted by place, or nil if no change is in progress.
-    package private(set) var next: [RingMember]?
+    public private(set) var next: [RingMember]?
     /// The stages that nodes have reported for `next`, sorted by node.
-    package private(set) var marks: [RingMark]
+    public private(set) var marks: [RingMark]
     /// The number of replicas (N) in `base`, or nil if no change of N has ever been proposed. While it is nil, N comes
     /// from the node's settings, and the handshake ensures that all nodes use the same value.
-    package private(set) var replicas: Int?
+    public private(set) var replicas: Int?
     /// The number of replicas in `next`, or nil if it does not change.
-    package private(set) var nextReplicas: Int?
+    public private(set) var nextReplicas: Int?
     /// The ID of the cluster. Nil until a change that proposed one is committed; it never changes after that.
-    package private(set) var clusterID: ClusterID?
+    public private(set) var clusterID: ClusterID?
     /// The proposed cluster ID. It takes effect with `next`, and is set only if the cluster has no ID yet.
-    package private(set) var nextClusterID: ClusterID?
+    public private(set) var nextClusterID: ClusterID?
     /// Whether the proposal can be canceled. This is part of the proposal, so that all nodes apply the same rules to
     /// it. It is false until the cluster has an ID, and in the proposals of older versions.
-    package private(set) var isCancelable: Bool
+    public private(set) var isCancelable: Bool
     /// The request to end the change with `base`. Only a cancelable proposal can have one.
-    package private(set) var cancellation: RingCancellation?
+    public private(set) var cancellation: RingCancellation?
 
     /// Creates the state of a cluster that is still forming.
-    package init() { self.init(version: 0, base: [], next: nil, marks: []) }
+    public init() { self.init(version: 0, base: [], next: nil, marks: []) }
 
     /// Sorts the lists. If `next` is nil, the other arguments that describe a change are ignored.
-    package init(
+    public init(
         version: UInt64, base: [RingMember], next: [RingMember]?, marks: [RingMark] = [], replicas: Int? = nil,
         nextReplicas: Int? = nil, clusterID: ClusterID? = nil, nextClusterID: ClusterID? = nil,
         isCancelable: Bool = false, cancellation: RingCancellation? = nil
@@ -84,27 +84,26 @@ package struct RingState: Hashable, Sendable {
     }
 
     /// The nodes that must report their progress: the owners of both rings, sorted and without duplicates.
-    package var participants: [NodeID] { Set((self.base + (self.next ?? [])).map(\.node)).sorted() }
+    public var participants: [NodeID] { Set((self.base + (self.next ?? [])).map(\.node)).sorted() }
 
     /// The stage that `node` has reported, or nil if it has reported none.
-    package func stage(of node: NodeID) -> RingStage? { self.marks.first { $0.node == node }?.stage }
+    public func stage(of node: NodeID) -> RingStage? { self.marks.first { $0.node == node }?.stage }
 
     /// Whether both states have the same proposal, or neither has one.
-    package func hasProposal(of other: RingState) -> Bool { self.proposal == other.proposal }
+    public func hasProposal(of other: RingState) -> Bool { self.proposal == other.proposal }
 
     /// Whether the change has a cancellation that did not come too late. Once a node that is not excused has moved, the
     /// change continues, because that node never acknowledges the cancellation.
-    package var isCanceling: Bool {
+    public var isCanceling: Bool {
         guard let cancellation = self.cancellation else { return false }
         return !self.marks.contains { $0.stage == .moved && !cancellation.excused.contains($0.node) }
     }
 
     /// The committed cluster ID, or else the proposed cluster ID.
-    package var anyClusterID: ClusterID? { self.clusterID ?? self.nextClusterID }
+    public var anyClusterID: ClusterID? { self.clusterID ?? self.nextClusterID }
 
     /// The options for the rings of `base` and `next`. N is `replicas`, or the configured `setting` if that is nil.
-    package func options(partitionCount: Int, setting: Int) throws(RingError) -> (base: RingOptions, next: RingOptions)
-    {
+    public func options(partitionCount: Int, setting: Int) throws(RingError) -> (base: RingOptions, next: RingOptions) {
         let replicas = self.replicas ?? setting
         return (
             try RingOptions(partitionCount: partitionCount, replicas: replicas),
@@ -115,13 +114,13 @@ package struct RingState: Hashable, Sendable {
     // MARK: - Changes
 
     /// Sets `replicas` to the configured `setting`, unless it is already set or the cluster is still forming.
-    package mutating func keep(replicas setting: Int) {
+    public mutating func keep(replicas setting: Int) {
         if self.version > 0, self.replicas == nil { self.replicas = setting }
     }
 
     /// Proposes the owners of the next version, unless a proposal already exists. `replicas` is ignored unless the
     /// state records its current N. `clusterID` is ignored if the cluster has an ID.
-    package mutating func propose(
+    public mutating func propose(
         _ owners: [RingMember], replicas: Int? = nil, clusterID: ClusterID? = nil, isCancelable: Bool = false
     ) {
         guard self.next == nil, self.version < Self.versionMax else { return }
@@ -131,7 +130,7 @@ package struct RingState: Hashable, Sendable {
     }
 
     /// Records that `node` has reached `stage`. A stage never decreases. Does nothing if no change is in progress.
-    package mutating func mark(_ node: NodeID, _ stage: RingStage) {
+    public mutating func mark(_ node: NodeID, _ stage: RingStage) {
         guard self.next != nil else { return }
         if let index = self.marks.firstIndex(where: { $0.node == node }) {
             self.marks[index].stage = max(self.marks[index].stage, stage)
@@ -142,7 +141,7 @@ package struct RingState: Hashable, Sendable {
     }
 
     /// Makes `next` the base. Call this only when every participant has reached `moved`.
-    package mutating func commit() {
+    public mutating func commit() {
         guard let next = self.next else { return }
         self = RingState(
             version: self.version + 1, base: next, next: nil, replicas: self.nextReplicas ?? self.replicas,
@@ -150,7 +149,7 @@ package struct RingState: Hashable, Sendable {
     }
 
     /// Applies a move of `node` that `RingProgress` has allowed.
-    package mutating func apply(_ move: RingMove, by node: NodeID) {
+    public mutating func apply(_ move: RingMove, by node: NodeID) {
         switch move {
         case .mark(let stage): self.mark(node, stage)
         case .commit: self.commit()
@@ -184,7 +183,7 @@ package struct RingState: Hashable, Sendable {
     /// not. Only the node with the second state knows its N, so it must call `keep` first.
     ///
     /// - Parameter isDecided: `RingProgress.isDecided` for the proposal of a state.
-    package mutating func merge(_ other: RingState, isDecided: (RingState) -> Bool) {
+    public mutating func merge(_ other: RingState, isDecided: (RingState) -> Bool) {
         if let mine = self.clusterID, mine != other.anyClusterID { return }
         if self.version > 0, (self.replicas == nil) != (other.replicas == nil) { return }
         if self.version != other.version {

@@ -6,7 +6,7 @@ internal import GyreBase
 /// node is placed at a random point in each. This splits the ring more evenly than independent points do. An even ring
 /// needs fewer corrections from the load cap, and those corrections are what moves partitions between otherwise
 /// unaffected nodes.
-package struct VirtualNodes {
+public struct VirtualNodes {
     /// The number of virtual nodes per unit of weight, measured for rings of 3 to 100 nodes. With fewer, loads are
     /// uneven. With many more, arcs become shorter than partitions, and even spacing no longer helps. Changing this
     /// number changes the placement.
@@ -22,7 +22,7 @@ package struct VirtualNodes {
     private let points: [Point]
 
     /// The number of virtual nodes of a member, given the sum of the weights of all members.
-    package static func count(weight: Int, totalWeight: Int) -> Int {
+    public static func count(weight: Int, totalWeight: Int) -> Int {
         var scale = 0
         while (totalWeight * Self.perWeight) >> scale > Self.countMax { scale += 1 }
         return max(16, (weight * Self.perWeight) >> scale)

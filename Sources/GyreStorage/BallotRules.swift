@@ -1,17 +1,17 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import NIOCore
+public import NIOCore
 
 /// The parameters for checking a received record's ballot before a merge (docs/internals/strict-keys.md).
-package struct BallotCheck: Hashable, Sendable {
+public struct BallotCheck: Hashable, Sendable {
     /// The cluster whose ballots are compared.
-    package let cluster: ClusterID
+    public let cluster: ClusterID
     /// Whether the sender counts a successful merge as the acceptance of the record's ballot.
-    package let isProposal: Bool
+    public let isProposal: Bool
     /// Whether this owner has promised a higher ballot than the record has.
-    package let isBelowPromise: Bool
+    public let isBelowPromise: Bool
 
-    package init(cluster: ClusterID, isProposal: Bool, isBelowPromise: Bool) {
+    public init(cluster: ClusterID, isProposal: Bool, isBelowPromise: Bool) {
         self.cluster = cluster
         self.isProposal = isProposal
         self.isBelowPromise = isBelowPromise
@@ -35,7 +35,7 @@ extension RecordChange.Effect {
 
 extension RecordRules {
     /// Merges a received record, unless `check` forbids it.
-    package static func merge(
+    public static func merge(
         _ stored: StoredRecord, _ incoming: ByteBuffer, name: ObjectName, check: BallotCheck?
     ) -> RecordDecision {
         if let check, let refusal = self.refusal(of: incoming, over: stored, check) {

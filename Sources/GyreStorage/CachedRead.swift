@@ -1,14 +1,14 @@
 import GyreCausality
-package import NIOCore
+public import NIOCore
 
 /// The answer to a read from memory. Unlike a `StorageOutcome`, it is small enough to be returned in registers.
-package enum CachedRead: Equatable, Sendable {
+public enum CachedRead: Equatable, Sendable {
     case absent
     case digest(RecordDigest)
     case record(ByteBuffer, RecordDigest)
 
     /// The part of `record` that a read at `depth` returns.
-    package init(_ record: ObjectRecord, depth: ReadDepth) {
+    public init(_ record: ObjectRecord, depth: ReadDepth) {
         switch depth {
         case .digest, .headDigest: self = .digest(record.digest)
         case .record: self = .record(record.body, record.digest)
@@ -20,7 +20,7 @@ package enum CachedRead: Equatable, Sendable {
     }
 
     /// Returns nil if the outcome is not that of a successful read.
-    package init?(_ outcome: StorageOutcome) {
+    public init?(_ outcome: StorageOutcome) {
         switch outcome {
         case .absent: self = .absent
         case .digest(let digest): self = .digest(digest)
@@ -30,7 +30,7 @@ package enum CachedRead: Equatable, Sendable {
     }
 
     /// The same answer as the disk would give it.
-    package var outcome: StorageOutcome {
+    public var outcome: StorageOutcome {
         switch self {
         case .absent: .absent
         case .digest(let digest): .digest(digest)

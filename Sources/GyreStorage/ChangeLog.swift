@@ -1,11 +1,11 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import NIOCore
+public import NIOCore
 
 /// The name of a changed object in the change log.
-package struct LoggedName: Hashable, Sendable {
+public struct LoggedName: Hashable, Sendable {
     /// How the change came to this node.
-    package enum Origin: Hashable, Sendable {
+    public enum Origin: Hashable, Sendable {
         /// This node coordinated the write as an owner.
         case own
         /// Another region sent the write.
@@ -14,29 +14,29 @@ package struct LoggedName: Hashable, Sendable {
         case fallback(NodeID)
     }
 
-    package let name: ObjectName
-    package let origin: Origin
+    public let name: ObjectName
+    public let origin: Origin
 
-    package init(_ name: ObjectName, _ origin: Origin) { (self.name, self.origin) = (name, origin) }
+    public init(_ name: ObjectName, _ origin: Origin) { (self.name, self.origin) = (name, origin) }
 }
 
 /// The range of the change log that is on disk. A position is a byte offset from the beginning of the log.
-package struct LogExtent: Hashable, Sendable {
+public struct LogExtent: Hashable, Sendable {
     /// Identifies a period during which the log has recorded every write. It is 0 while the log is off.
-    package var epoch: UInt64 = 0
-    package var (start, end): (UInt64, UInt64) = (0, 0)
+    public var epoch: UInt64 = 0
+    public var (start, end): (UInt64, UInt64) = (0, 0)
 
     /// The extent of a log that has never been enabled.
-    package init() {}
+    public init() {}
 
     /// Decodes the encoding that `body` returns.
-    package init(decoding body: ByteBuffer) throws(DecodeError) {
+    public init(decoding body: ByteBuffer) throws(DecodeError) {
         var reader = ByteReader(body)
         (self.epoch, self.start, self.end) = try (reader.readFixed(), reader.readFixed(), reader.readFixed())
     }
 
     /// The encoding: epoch, start and end, 8 bytes each.
-    package var body: ByteBuffer {
+    public var body: ByteBuffer {
         var body = ByteBuffer()
         body.writeMultipleIntegers(self.epoch, self.start, self.end)
         return body
@@ -44,7 +44,7 @@ package struct LogExtent: Hashable, Sendable {
 }
 
 /// A request to the change log. The reply is always a `LogPage`.
-package enum LogRequest: Sendable {
+public enum LogRequest: Sendable {
     /// Sets the epoch. A nonzero epoch turns on the logging of changed objects, and 0 turns it off.
     case turn(epoch: UInt64)
     /// Adds names, if the log is on.
@@ -56,24 +56,24 @@ package enum LogRequest: Sendable {
 }
 
 /// A page of change log entries.
-package struct LogPage: Sendable {
+public struct LogPage: Sendable {
     /// The names of the objects that one commit changed.
-    package struct Entry: Sendable {
-        package let position: UInt64
-        package let time: WallTime
-        package var names: [LoggedName] = []
+    public struct Entry: Sendable {
+        public let position: UInt64
+        public let time: WallTime
+        public var names: [LoggedName] = []
     }
 
-    package let extent: LogExtent
-    package private(set) var entries: [Entry] = []
+    public let extent: LogExtent
+    public private(set) var entries: [Entry] = []
     /// The position for the next read, or nil if an entry is missing or damaged.
-    package private(set) var next: UInt64?
+    public private(set) var next: UInt64?
 
     /// The reply to a write request, which has no entries.
-    package init(_ extent: LogExtent) { (self.extent, self.next) = (extent, extent.end) }
+    public init(_ extent: LogExtent) { (self.extent, self.next) = (extent, extent.end) }
 
     /// The reply to a read. `entry` returns the stored entry at a position.
-    package init(_ extent: LogExtent, from start: UInt64, bytes: Int, entry: (UInt64) -> ByteBuffer?) {
+    public init(_ extent: LogExtent, from start: UInt64, bytes: Int, entry: (UInt64) -> ByteBuffer?) {
         self.extent = extent
         var position = start
         while position < extent.end, position - start < bytes {
@@ -103,28 +103,28 @@ extension LogPage.Entry {
 }
 
 /// The writer of the change log, shared by all storage engines (docs/internals/regions.md).
-package struct ChangeLog: Sendable {
+public struct ChangeLog: Sendable {
     /// The maximum number of entries that one request removes.
-    package static let trimMax = 1_024
+    public static let trimMax = 1_024
     /// When an entry reaches this size, further names go into a new entry.
     private static let entryBytes = 16 << 10
 
-    package private(set) var extent: LogExtent
+    public private(set) var extent: LogExtent
     private var open = ByteBuffer()
     private var closed: [(position: UInt64, value: ByteBuffer)] = []
 
     /// Resumes the log from the extent stored on disk.
-    package init(_ extent: LogExtent) { self.extent = extent }
+    public init(_ extent: LogExtent) { self.extent = extent }
 
     /// The storage key of the entry at `position`: table, position (8 bytes, big-endian).
-    package static func key(_ position: UInt64) -> ByteBuffer {
+    public static func key(_ position: UInt64) -> ByteBuffer {
         var key = ByteBuffer()
         key.writeMultipleIntegers(StorageTable.changes.rawValue, position)
         return key
     }
 
     /// Logs the object that `request` changed in the current commit, if any.
-    package mutating func follow(_ request: StorageRequest, _ outcome: StorageOutcome) {
+    public mutating func follow(_ request: StorageRequest, _ outcome: StorageOutcome) {
         guard self.extent.epoch != 0 else { return }
         if case .merge(_, let name, _, _, let now?, _) = request, case .merged = outcome {
             self.add(LoggedName(name, .received), at: now)
@@ -142,7 +142,7 @@ package struct ChangeLog: Sendable {
 
     /// Performs a write request. `trim` must remove stored entries that begin in the given range, and return the end
     /// position of the last removed entry.
-    package mutating func write(_ request: LogRequest, trim: (Range<UInt64>) -> UInt64) -> LogPage {
+    public mutating func write(_ request: LogRequest, trim: (Range<UInt64>) -> UInt64) -> LogPage {
         switch request {
         case .turn(let epoch): self.extent.epoch = epoch
         case .note(let names, let now): for name in names where self.extent.epoch != 0 { self.add(name, at: now) }
@@ -155,7 +155,7 @@ package struct ChangeLog: Sendable {
     }
 
     /// Returns the entries to write with the current commit.
-    package mutating func takeEntries() -> [(position: UInt64, value: ByteBuffer)] {
+    public mutating func takeEntries() -> [(position: UInt64, value: ByteBuffer)] {
         self.close()
         defer { self.closed = [] }
         return self.closed

@@ -1,7 +1,7 @@
-package import GyreBase
+public import GyreBase
 
 /// Derives dot counters from the time, for a node whose disk may not know the counters that it has already used.
-package enum DotClock {
+public enum DotClock {
     /// 2023-01-01, in seconds.
     private static let epoch: UInt64 = 1_672_531_200
     /// A node issues far fewer dots than this in a second.
@@ -10,13 +10,13 @@ package enum DotClock {
     private static let lostLeasesMax: UInt64 = 1 << 32
 
     /// A counter that is at least `leased`, and exceeds all that were issued before `now`.
-    package static func floor(leased: UInt64, at now: WallTime) -> UInt64 {
+    public static func floor(leased: UInt64, at now: WallTime) -> UInt64 {
         let seconds = min(max(now.milliseconds / 1_000, Self.epoch) - Self.epoch + 1, 1 << 40)
         return max(leased, seconds * Self.dotsPerSecond)
     }
 
     /// The lease for a store that may have lost later leases than `leased`.
-    package static func leaseAfterLoss(leased: UInt64, at now: WallTime) -> UInt64 {
+    public static func leaseAfterLoss(leased: UInt64, at now: WallTime) -> UInt64 {
         Self.floor(leased: leased, at: now) + Self.lostLeasesMax
     }
 }

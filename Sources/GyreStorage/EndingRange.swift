@@ -1,23 +1,23 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
 
 /// The sort key of the *endings index*, which lists tombstones and objects that have an expiry.
 ///
 /// A live object without an expiry is not indexed, so garbage collection never scans it.
-package struct Ending: Hashable, Comparable, Sendable {
+public struct Ending: Hashable, Comparable, Sendable {
     // On disk; never renumber.
     /// Zero for a tombstone, otherwise the earliest expiry among the versions, in milliseconds.
-    package let rawValue: UInt64
+    public let rawValue: UInt64
 
     /// The sort key of tombstones, and of records whose siblings tombstone collection must merge into one.
-    package static let deleted = Ending(rawValue: 0)
+    public static let deleted = Ending(rawValue: 0)
     /// The lowest sort key of an object with an expiry.
-    package static let firstExpiry = Ending(rawValue: 1)
+    public static let firstExpiry = Ending(rawValue: 1)
 
-    package init(rawValue: UInt64) { self.rawValue = rawValue }
+    public init(rawValue: UInt64) { self.rawValue = rawValue }
 
     /// The sort key of `record`, or nil if it is not indexed.
-    package init?(of record: ObjectRecord) {
+    public init?(of record: ObjectRecord) {
         if record.versionCount == 0 || record.versionCount > 1 && Siblings.awaitJoin(record.body) {
             self = .deleted
         } else if record.hasExpiry, let expiry = Siblings.earliestExpiry(of: record.body) {
@@ -29,30 +29,30 @@ package struct Ending: Hashable, Comparable, Sendable {
 
     /// The sort key of a hash whose fields have all expired at this time. These entries follow all others, and an object
     /// can have one in addition to its ordinary entry.
-    package init(fieldsEnd: UInt64) { self.rawValue = fieldsEnd | 1 << 63 }
+    public init(fieldsEnd: UInt64) { self.rawValue = fieldsEnd | 1 << 63 }
 
     /// The additional sort key of `record`, or nil unless it is a hash in which all fields expire.
-    package init?(ofFieldsIn record: ObjectRecord) {
+    public init?(ofFieldsIn record: ObjectRecord) {
         guard record.mayHaveFieldsEnd, let end = Siblings.fieldsEnd(of: record.body) else { return nil }
         self.init(fieldsEnd: end)
     }
 
     /// Tombstones sort first, followed by expiries in time order.
-    package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+    public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
 /// A position in the endings index. Without a name, it is the position of the first object with that ending.
-package struct EndingPlace: Hashable, Sendable {
-    package let ending: Ending
-    package let name: ObjectName?
+public struct EndingPlace: Hashable, Sendable {
+    public let ending: Ending
+    public let name: ObjectName?
 
-    package init(_ ending: Ending, _ name: ObjectName? = nil) {
+    public init(_ ending: Ending, _ name: ObjectName? = nil) {
         self.ending = ending
         self.name = name
     }
 
     /// Whether the given object sorts at or after this position.
-    package func isReached(by name: ObjectName, _ ending: Ending) -> Bool {
+    public func isReached(by name: ObjectName, _ ending: Ending) -> Bool {
         ending > self.ending || ending == self.ending && self.name.map { $0 <= name } ?? true
     }
 }
@@ -62,7 +62,7 @@ package struct EndingPlace: Hashable, Sendable {
 /// The reply reflects all earlier writes, and contains nothing that a power failure could undo. A page may be shorter
 /// than `countMax` without being the last (`ObjectPage.isComplete`). Repeating the query, or continuing after the last
 /// entry, then makes progress.
-package enum EndingRange: Sendable {
+public enum EndingRange: Sendable {
     /// Tombstones in storage order, starting at a token, and after the object `after` if it is given.
     case tombstones(from: Token, after: ObjectName? = nil, countMax: Int)
     /// Objects with a version that expired by `before`, in order of expiry, starting at `from`.
@@ -71,22 +71,22 @@ package enum EndingRange: Sendable {
     case passed(from: EndingPlace, before: WallTime, countMax: Int)
 
     /// The maximum number of entries in the reply.
-    package var countMax: Int {
+    public var countMax: Int {
         switch self {
         case .tombstones(_, _, let countMax), .expired(_, _, let countMax), .passed(_, _, let countMax): countMax
         }
     }
 
     /// Whether the query lists tombstones, which are returned in storage order.
-    package var isOfTombstones: Bool {
+    public var isOfTombstones: Bool {
         if case .tombstones = self { true } else { false }
     }
 
     /// The part of each record that the reply includes.
-    package var shape: ListShape { self.isOfTombstones ? .brief : .digests }
+    public var shape: ListShape { self.isOfTombstones ? .brief : .digests }
 
     /// Whether the query matches the object `name` with this `ending`.
-    package func contains(_ name: ObjectName, _ ending: Ending) -> Bool {
+    public func contains(_ name: ObjectName, _ ending: Ending) -> Bool {
         switch self {
         case .tombstones(let token, let after, _):
             ending == .deleted && name.token >= token && after.map { $0 < name } ?? true

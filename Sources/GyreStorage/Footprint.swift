@@ -1,38 +1,38 @@
 import GyreBase
-package import GyreCausality
+public import GyreCausality
 import NIOCore
 
 /// A record's contribution to the statistics of its bucket: its size, and when its key expires.
-package struct Footprint: Hashable, Sendable {
+public struct Footprint: Hashable, Sendable {
     /// From this size on, a record is a candidate for the list of largest keys, and its type is determined.
-    package static let largeBytes: UInt32 = 1 << 10
+    public static let largeBytes: UInt32 = 1 << 10
 
     /// The size of the record, including its whole journal. Zero for a tombstone or an absent record.
-    package var bytes: UInt32 = 0
+    public var bytes: UInt32 = 0
     /// The type of the collection. It may be nil for a collection smaller than `largeBytes`.
-    package var kind: Collection.Kind?
+    public var kind: Collection.Kind?
     /// Whether it is a collection whose journal drops its oldest entries.
-    package var isLargeCollection = false
+    public var isLargeCollection = false
     /// Whether the record has siblings and at least one has an expiry. The expiry index (`Ending`) cannot tell when
     /// such a key expires.
-    package var hasMixedEnds = false
+    public var hasMixedEnds = false
     /// When the last version expires, in milliseconds, or `UInt64.max` for never.
-    package var end = UInt64.max
+    public var end = UInt64.max
     /// When the key expires under the `lww` merge rules (`Heads`).
-    package var endByRules = UInt64.max
+    public var endByRules = UInt64.max
 
     /// The footprint of an absent record.
-    package init() {}
+    public init() {}
 
     /// Computes the footprint of a record. The usual record, which is short and has no expiry, is not decoded.
-    package init(_ record: ObjectRecord) {
+    public init(_ record: ObjectRecord) {
         guard record.isLive else { return }
         self.bytes = UInt32(clamping: record.body.readableBytes)
         if record.hasExpiry || self.bytes >= Self.largeBytes || Siblings.isJournal(record.body) { self.read(record) }
     }
 
     /// Whether the record counts as a key, even if it has expired.
-    package var isLive: Bool { self.bytes > 0 }
+    public var isLive: Bool { self.bytes > 0 }
 
     private mutating func read(_ record: ObjectRecord) {
         if record.versionCount > 1 {

@@ -1,17 +1,17 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// What a store has lost and not yet recovered (docs/internals/damage.md). A salvage adds to the document, and the node
 /// removes what it has recovered. The encoding is frozen (docs/internals/storage-format.md).
-package struct GapDocument: Hashable, Sendable {
+public struct GapDocument: Hashable, Sendable {
     /// A Merkle leaf from which records are missing.
-    package struct Leaf: Hashable, Sendable {
+    public struct Leaf: Hashable, Sendable {
         /// The lowest token of the leaf.
-        package let token: Token
+        public let token: Token
         /// The leaf's sum before the loss, if it is known.
-        package let sum: UInt64?
+        public let sum: UInt64?
 
-        package init(token: Token, sum: UInt64?) {
+        public init(token: Token, sum: UInt64?) {
             self.token = token
             self.sum = sum
         }
@@ -20,26 +20,26 @@ package struct GapDocument: Hashable, Sendable {
     private static let version: UInt8 = 1
 
     /// The ranges from which records may be missing, and which the stored Merkle trees do not reflect yet.
-    package var ranges: [ClosedRange<Token>] = []
-    package var leaves: [Leaf] = []
+    public var ranges: [ClosedRange<Token>] = []
+    public var leaves: [Leaf] = []
     /// Keys whose records are corrupt and have not been healed.
-    package var corruptKeys: [ObjectName] = []
+    public var corruptKeys: [ObjectName] = []
     /// The numbers of the salvages whose suspects may still be restored.
-    package var salvages: [UInt32] = []
+    public var salvages: [UInt32] = []
     /// Whether the store has lost hints or recent writes, so that all partitions must be compared with all members.
-    package var mustCompareAll = false
+    public var mustCompareAll = false
     /// Whether the store was kept although it is an outdated copy, and no operator has accepted that yet.
-    package var mayHaveRevived = false
+    public var mayHaveRevived = false
     /// Whether the gaps stand for a corrupt last write, which may have been a vote on a transaction.
-    package var hasLostLastWrite = false
+    public var hasLostLastWrite = false
 
-    package init() {}
+    public init() {}
 
     /// Whether a key that the store lacks may exist nevertheless.
-    package var hasGaps: Bool { !self.ranges.isEmpty || !self.leaves.isEmpty }
+    public var hasGaps: Bool { !self.ranges.isEmpty || !self.leaves.isEmpty }
 
     /// The body of the document `gaps`.
-    package var body: ByteBuffer {
+    public var body: ByteBuffer {
         var writer = ByteWriter()
         writer.writeInteger(Self.version)
         var flags: UInt8 = self.mustCompareAll ? 1 : 0
@@ -65,7 +65,7 @@ package struct GapDocument: Hashable, Sendable {
     }
 
     /// Reads what `body` wrote.
-    package init(decoding body: ByteBuffer) throws(DecodeError) {
+    public init(decoding body: ByteBuffer) throws(DecodeError) {
         var reader = ByteReader(body)
         guard try reader.readFixed(as: UInt8.self) == Self.version else { throw .invalid(field: "gaps version") }
         let flags = try reader.readFixed(as: UInt8.self)
@@ -90,12 +90,12 @@ package struct GapDocument: Hashable, Sendable {
 }
 
 /// A record that a salvage has removed, because the damage may have hidden a newer version or a deletion.
-package struct SuspectRecord: Hashable, Sendable {
-    package let name: ObjectName
+public struct SuspectRecord: Hashable, Sendable {
+    public let name: ObjectName
     /// The whole record, as canonical `Siblings` bytes.
-    package let record: ByteBuffer
+    public let record: ByteBuffer
 
-    package init(name: ObjectName, record: ByteBuffer) {
+    public init(name: ObjectName, record: ByteBuffer) {
         self.name = name
         self.record = record
     }

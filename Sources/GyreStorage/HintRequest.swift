@@ -1,12 +1,12 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// A request about hints, which are records stored for another node until that node has them on disk (Dynamo §4.6).
 ///
 /// A hint has the same format as an object's record. Hints are in a separate table, ordered by target and token. There
 /// is one hint per target and object, and later records are merged into it. A hint is durable before it is
 /// acknowledged.
-package enum HintRequest: Sendable {
+public enum HintRequest: Sendable {
     /// Merges an encoded record into the hint for `target`. If it is the first hint for `target`, `at` becomes
     /// `HintBacklog.since`. Replies: `merged`, `refused`.
     case keep(target: NodeID, ObjectName, record: ByteBuffer, at: WallTime)
@@ -24,7 +24,7 @@ package enum HintRequest: Sendable {
     case drop(target: NodeID, ObjectName, digest: RecordDigest?)
 
     /// Whether the request is read-only.
-    package var isRead: Bool {
+    public var isRead: Bool {
         switch self {
         case .read, .list: true
         case .keep, .update, .drop: false
@@ -32,7 +32,7 @@ package enum HintRequest: Sendable {
     }
 
     /// The node that the hint is for.
-    package var target: NodeID {
+    public var target: NodeID {
         switch self {
         case .keep(let target, _, _, _), .update(let target, _, _, _), .read(let target, _, _),
             .list(let target, _, _, _),
@@ -43,25 +43,25 @@ package enum HintRequest: Sendable {
 }
 
 /// The location of a record: either the objects table, or the hints for one node.
-package struct RecordPlace: Hashable, Sendable {
+public struct RecordPlace: Hashable, Sendable {
     /// The node that the hint is for; nil for an object.
-    package let target: NodeID?
-    package let name: ObjectName
+    public let target: NodeID?
+    public let name: ObjectName
 
     /// The location of an object.
-    package init(_ name: ObjectName) {
+    public init(_ name: ObjectName) {
         self.target = nil
         self.name = name
     }
 
     /// The location of a hint.
-    package init(_ name: ObjectName, hintFor target: NodeID) {
+    public init(_ name: ObjectName, hintFor target: NodeID) {
         self.target = target
         self.name = name
     }
 
     /// Appends the storage key.
-    package func writeKey(into buffer: inout ByteWriter) {
+    public func writeKey(into buffer: inout ByteWriter) {
         if let target = self.target {
             StorageKey.writeHint(for: target, self.name, into: &buffer)
         } else {
@@ -70,7 +70,7 @@ package struct RecordPlace: Hashable, Sendable {
     }
 
     /// Replaces the contents of `buffer` with the storage key, reusing its memory.
-    package func setKey(_ buffer: inout ByteBuffer) {
+    public func setKey(_ buffer: inout ByteBuffer) {
         buffer.clear()
         var writer = ByteWriter(taking: &buffer)
         self.writeKey(into: &writer)
@@ -78,33 +78,33 @@ package struct RecordPlace: Hashable, Sendable {
     }
 
     /// The length of the storage key.
-    package var bytes: Int {
+    public var bytes: Int {
         StorageKey.headBytes + (self.target == nil ? 0 : StorageKey.targetBytes) + self.name.bucket.readableBytes
             + self.name.key.readableBytes
     }
 
     /// The size of the storage key and value of `stored`. Zero if the record is absent or corrupt.
-    package func bytes(_ stored: StoredRecord) -> Int {
+    public func bytes(_ stored: StoredRecord) -> Int {
         guard case .present(let record) = stored else { return 0 }
         return self.bytes + RecordFormat.headBytes + record.body.readableBytes
     }
 }
 
 /// The totals of the hints stored for one node.
-package struct HintBacklog: Hashable, Sendable {
+public struct HintBacklog: Hashable, Sendable {
     /// The maximum number of nodes for which a store keeps hints.
-    package static let targetsMax = 1_024
+    public static let targetsMax = 1_024
 
     /// The node that the hints are for.
-    package let target: NodeID
+    public let target: NodeID
     /// The number of hints.
-    package var count: UInt64
+    public var count: UInt64
     /// The total size of the hints' keys and values.
-    package var bytes: UInt64
+    public var bytes: UInt64
     /// When the backlog began. No hint in it is older.
-    package var since: WallTime
+    public var since: WallTime
 
-    package init(target: NodeID, count: UInt64 = 0, bytes: UInt64 = 0, since: WallTime = WallTime(milliseconds: 0)) {
+    public init(target: NodeID, count: UInt64 = 0, bytes: UInt64 = 0, since: WallTime = WallTime(milliseconds: 0)) {
         self.target = target
         self.count = count
         self.bytes = bytes
@@ -113,22 +113,22 @@ package struct HintBacklog: Hashable, Sendable {
 }
 
 /// The hint backlogs of all targets. They are written atomically with the hints, so they are exact after a crash.
-package struct HintTotals: Hashable, Sendable {
+public struct HintTotals: Hashable, Sendable {
     /// The non-empty backlogs, sorted by target.
-    package private(set) var backlogs: [HintBacklog] = []
+    public private(set) var backlogs: [HintBacklog] = []
 
-    package init() {}
+    public init() {}
 
     /// The total size of all hints in bytes.
-    package var bytes: UInt64 { self.backlogs.reduce(0) { $0 &+ $1.bytes } }
+    public var bytes: UInt64 { self.backlogs.reduce(0) { $0 &+ $1.bytes } }
 
     /// The backlog of `target`, which may be empty.
-    package subscript(_ target: NodeID) -> HintBacklog {
+    public subscript(_ target: NodeID) -> HintBacklog {
         self.backlogs.first { $0.target == target } ?? HintBacklog(target: target)
     }
 
     /// Records that a hint's size changed from `old` to `new` bytes. Nil means that the hint does not exist.
-    package mutating func replace(_ target: NodeID, old: Int?, new: Int?, at wall: WallTime) {
+    public mutating func replace(_ target: NodeID, old: Int?, new: Int?, at wall: WallTime) {
         var backlog = self[target]
         if backlog.count == 0 { backlog.since = wall }
         if let old {
@@ -147,7 +147,7 @@ package struct HintTotals: Hashable, Sendable {
 
     /// The encoding: the number of backlogs (4 bytes), then `target`, `count`, `bytes` and `since` of each (8 bytes
     /// each, big-endian).
-    package var body: ByteBuffer {
+    public var body: ByteBuffer {
         var buffer = ByteWriter()
         buffer.writeInteger(UInt32(self.backlogs.count))
         for backlog in self.backlogs {
@@ -159,7 +159,7 @@ package struct HintTotals: Hashable, Sendable {
     }
 
     /// Reads what `body` wrote.
-    package init(decoding body: ByteBuffer) throws(DecodeError) {
+    public init(decoding body: ByteBuffer) throws(DecodeError) {
         var rest = ByteReader(body)
         let count = try rest.readFixed(as: UInt32.self)
         guard rest.readableBytes == Int(count) * 32 else { throw .truncated }

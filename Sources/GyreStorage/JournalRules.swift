@@ -1,6 +1,6 @@
 import GyreBase
-package import GyreCausality
-package import NIOCore
+public import GyreCausality
+public import NIOCore
 
 /// The rules for journals. A storage engine may keep earlier entries apart from the record, so the stored record and
 /// the result may contain only a tail. If such a result has siblings, the engine must repeat the call with the whole
@@ -55,14 +55,14 @@ extension RecordRules {
 
 extension ObjectRecord {
     /// A copy of this journal record with `entries` as its value.
-    package func with(_ journal: Siblings, entries: ByteBuffer) -> ObjectRecord {
+    public func with(_ journal: Siblings, entries: ByteBuffer) -> ObjectRecord {
         ObjectRecord(
             body: journal.with(entries: entries).encoded, digest: self.digest, versionCount: 1,
             hasExpiry: self.hasExpiry)
     }
 
     /// The journal offset at which a read of `depth` must start, or nil if this record has all the entries it needs.
-    package func startMissing(for depth: ReadDepth) -> Int? {
+    public func startMissing(for depth: ReadDepth) -> Int? {
         switch depth {
         case .digest, .head, .headDigest: return nil
         case .record, .tail: break

@@ -1,10 +1,10 @@
-package import GyreBase
-package import GyreCausality
-package import NIOCore
+public import GyreBase
+public import GyreCausality
+public import NIOCore
 
 extension NodeID {
     /// An author ID that shares its upper 32 bits with this node's ID, so that its dots can be attributed to the node.
-    package func author(drawn random: UInt64) -> NodeID {
+    public func author(drawn random: UInt64) -> NodeID {
         NodeID(rawValue: self.rawValue & ~0xFFFF_FFFF | max(1, random >> 32))
     }
 }
@@ -14,7 +14,7 @@ extension RecordRules {
     private static let longContextEntries = 64
 
     /// The context of an encoded record, or nil if it has fewer than `longContextEntries` entries.
-    package static func longContext(of record: ByteBuffer) -> VersionVector? {
+    public static func longContext(of record: ByteBuffer) -> VersionVector? {
         // Skip decoding if the record is too short to hold a long context. The write itself reports a malformed record.
         guard record.readableBytes > Self.longContextEntries * MemoryLayout<NodeID>.size,
             let context = try? Siblings.context(of: record)

@@ -1,12 +1,12 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import NIOCore
+public import NIOCore
 
 /// An in-memory store that models the durability of a disk, for the simulator and for tests against the LevelDB engine.
 ///
 /// Writes are staged, and `sync` makes them durable and visible to reads. `publish` makes them visible without a sync.
 /// A power failure keeps a prefix of the staged batches, as a log does. The engine is deterministic.
-package struct MemoryEngine: Sendable {
+public struct MemoryEngine: Sendable {
     /// The records, encoded as they would be on disk.
     private var durable: [RecordPlace: ByteBuffer] = [:]
     private var ceiling: UInt64 = 1
@@ -58,7 +58,7 @@ package struct MemoryEngine: Sendable {
     }
 
     /// Creates an empty store that accepts up to `hintBytesMax` bytes of hints.
-    package init(hintBytesMax: UInt64 = 1 << 30) {
+    public init(hintBytesMax: UInt64 = 1 << 30) {
         self.hintBytesMax = hintBytesMax
         self.resumeTreeLog()
     }
@@ -68,7 +68,7 @@ package struct MemoryEngine: Sendable {
     /// Executes `batch` in order and appends one reply per request.
     ///
     /// Replies to reads may be delivered at once. Replies to writes must wait for the next `sync`.
-    package mutating func stage(_ batch: [StorageRequest], into replies: inout [StorageReply]) {
+    public mutating func stage(_ batch: [StorageRequest], into replies: inout [StorageReply]) {
         var changes = Batch()
         replies.reserveCapacity(replies.count + batch.count)
         for request in batch {
@@ -87,7 +87,7 @@ package struct MemoryEngine: Sendable {
     }
 
     /// Makes everything staged durable and visible.
-    package mutating func sync() {
+    public mutating func sync() {
         self.published.removeAll()
         guard !self.staged.isEmpty else { return }
         self.apply(prefix: self.staged.count)
@@ -95,18 +95,18 @@ package struct MemoryEngine: Sendable {
     }
 
     /// Makes the staged batches visible, but not durable. They must change nothing but records.
-    package mutating func publish() {
+    public mutating func publish() {
         guard !self.staged.isEmpty else { return }
         self.apply(prefix: self.staged.count, isSynced: false)
         self.figures.commits += 1
     }
 
     /// The number of published batches that wait for `sync`.
-    package var publishedBatches: Int { self.published.count }
+    public var publishedBatches: Int { self.published.count }
 
     /// Undoes the published batches after the first `count`, as a power failure would, and returns the objects that
     /// they had changed. The caller must call `crash` next.
-    package mutating func losePublished(keepingBatches count: Int) -> [ObjectName] {
+    public mutating func losePublished(keepingBatches count: Int) -> [ObjectName] {
         var names: [ObjectName] = []
         while self.published.count > count, let undo = self.published.popLast() {
             for (place, value) in undo.records {
@@ -120,12 +120,12 @@ package struct MemoryEngine: Sendable {
     }
 
     /// The number of staged batches that wait for `sync`.
-    package var stagedBatches: Int { self.staged.count }
+    public var stagedBatches: Int { self.staged.count }
 
     /// Simulates a power failure in which only the first `count` staged batches reached the disk.
     ///
     /// Afterwards, `recovered` returns the state that the next process reads.
-    package mutating func crash(keepingBatches count: Int) {
+    public mutating func crash(keepingBatches count: Int) {
         self.apply(prefix: min(max(count, 0), self.staged.count))
         self.published.removeAll()
         self.figures = StorageFigures()
@@ -134,7 +134,7 @@ package struct MemoryEngine: Sendable {
     }
 
     /// The state that a node reads from this store at startup.
-    package var recovered: RecoveredState {
+    public var recovered: RecoveredState {
         var state = RecoveredState(documents: self.documents)
         state.counterFloor = self.ceiling
         state.hints = self.totals.hints.backlogs
@@ -163,18 +163,18 @@ package struct MemoryEngine: Sendable {
     }
 
     /// Discards the stored Merkle trees, as damage to their records would. The engine must be idle.
-    package mutating func loseTrees() {
+    public mutating func loseTrees() {
         self.treeRecords = [:]
         self.resumeTreeLog()
     }
 
     /// Replaces a document of an idle engine, as a salvage does.
-    package mutating func set(_ document: StorageRequest.Document, to body: ByteBuffer?) {
+    public mutating func set(_ document: StorageRequest.Document, to body: ByteBuffer?) {
         self.documents[document] = body
     }
 
     /// Replaces or removes a record of an idle engine without logging the change, as damage would.
-    package mutating func set(_ place: RecordPlace, to record: ByteBuffer?) {
+    public mutating func set(_ place: RecordPlace, to record: ByteBuffer?) {
         let old = self.storedRecord(place)
         var value: ByteBuffer?
         if let record {
@@ -196,35 +196,35 @@ package struct MemoryEngine: Sendable {
     }
 
     /// Adds to the records that salvages have removed.
-    package mutating func addSuspects(_ records: [SuspectRecord]) {
+    public mutating func addSuspects(_ records: [SuspectRecord]) {
         self.suspects = self.recovered.suspects + records
     }
 
     // MARK: - For checkers
 
     /// The durable objects, including corrupt ones, sorted by storage key.
-    package var records: [(name: ObjectName, stored: StoredRecord)] {
+    public var records: [(name: ObjectName, stored: StoredRecord)] {
         self.places(of: nil).map { ($0.name, self.storedRecord($0)) }
     }
 
     /// The durable hints for `target`, sorted by storage key.
-    package func hints(for target: NodeID) -> [(name: ObjectName, stored: StoredRecord)] {
+    public func hints(for target: NodeID) -> [(name: ObjectName, stored: StoredRecord)] {
         self.places(of: target).map { ($0.name, self.storedRecord($0)) }
     }
 
     /// The durable hint backlogs, sorted by node.
-    package var hintBacklogs: [HintBacklog] { self.totals.hints.backlogs }
+    public var hintBacklogs: [HintBacklog] { self.totals.hints.backlogs }
 
     /// The durable record of `name`.
-    package func storedRecord(_ name: ObjectName) -> StoredRecord { self.storedRecord(RecordPlace(name)) }
+    public func storedRecord(_ name: ObjectName) -> StoredRecord { self.storedRecord(RecordPlace(name)) }
 
     /// How many objects are durable, tombstones included.
-    package var objectCount: Int { self.durable.keys.count { $0.target == nil } }
+    public var objectCount: Int { self.durable.keys.count { $0.target == nil } }
 
     /// Flips one bit of the durable record of `name`. `bit` is taken modulo the record's length in bits. Returns false
     /// if there is no such record.
     @discardableResult
-    package mutating func corrupt(_ name: ObjectName, bit: UInt64 = 77) -> Bool {
+    public mutating func corrupt(_ name: ObjectName, bit: UInt64 = 77) -> Bool {
         let place = RecordPlace(name)
         guard var value = self.durable[place], value.readableBytes > 0 else { return false }
         let target = bit % (UInt64(value.readableBytes) * 8)
@@ -236,18 +236,18 @@ package struct MemoryEngine: Sendable {
     }
 
     /// Copies the durable record of one object to the name of another, as a misdirected write would.
-    package mutating func misplace(from source: ObjectName, to target: ObjectName) {
+    public mutating func misplace(from source: ObjectName, to target: ObjectName) {
         self.durable[RecordPlace(target)] = self.durable[RecordPlace(source)]
     }
 
     /// The durable record at `place`.
-    package func storedRecord(_ place: RecordPlace) -> StoredRecord {
+    public func storedRecord(_ place: RecordPlace) -> StoredRecord {
         guard let value = self.durable[place] else { return .absent }
         return RecordFormat.read(value, name: place.name)
     }
 
     /// The places of all durable records: objects first and then hints, each in storage order.
-    package var allPlaces: [RecordPlace] {
+    public var allPlaces: [RecordPlace] {
         self.totals.hints.backlogs.reduce(into: self.places(of: nil)) { $0 += self.places(of: $1.target) }
     }
 

@@ -1,37 +1,37 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import NIOCore
+public import NIOCore
 
 /// A request to list the objects in some token ranges, starting after a name and up to a limit.
-package struct ObjectRange: Sendable {
+public struct ObjectRange: Sendable {
     /// The token ranges, which must ascend and not overlap.
-    package var runs: [ClosedRange<Token>]
+    public var runs: [ClosedRange<Token>]
     /// If set, only objects after this name in storage order are listed.
-    package var after: ObjectName?
+    public var after: ObjectName?
     /// The maximum number of entries.
-    package var countMax = 256
+    public var countMax = 256
     /// The page ends after this many bytes of names and records. The first entry always fits.
-    package var bytesMax = 1 << 20
+    public var bytesMax = 1 << 20
     /// The page also ends once records of this total size were read, even if it does not contain them.
-    package var readBytesMax = Int.max
+    public var readBytesMax = Int.max
     /// Whether the listing is ordered with the writes. It then sees all earlier writes and no later ones.
-    package var isOrdered = false
+    public var isOrdered = false
     /// How much of each record to return in addition to its digest.
-    package var shape = ListShape.digests
+    public var shape = ListShape.digests
 
     /// Omits objects whose only version has expired by this time. A scan over many such objects may return an empty
     /// page.
-    package var overBefore: WallTime?
+    public var overBefore: WallTime?
 
     /// All objects whose token is in `first...last`.
-    package init(first: Token, last: Token) { self.init([first...last]) }
+    public init(first: Token, last: Token) { self.init([first...last]) }
 
     /// All objects whose token is in one of `runs`, which must not be empty.
-    package init(_ runs: [ClosedRange<Token>]) { self.runs = runs }
+    public init(_ runs: [ClosedRange<Token>]) { self.runs = runs }
 }
 
 /// How much of each record a listing carries.
-package enum ListShape: Sendable {
+public enum ListShape: Sendable {
     /// Nothing but the digest.
     case digests
     /// The record without values and client metadata. This is enough to merge it and to see whether the object is live.
@@ -45,24 +45,24 @@ package enum ListShape: Sendable {
     case records
 
     /// Whether a listing of this shape is for a client, and needs no journal entries.
-    package var isOfHeads: Bool { self == .heads || self == .unverifiedHeads }
+    public var isOfHeads: Bool { self == .heads || self == .unverifiedHeads }
 }
 
 /// One object of a listing.
-package struct ListedObject: Sendable {
-    package let name: ObjectName
+public struct ListedObject: Sendable {
+    public let name: ObjectName
     /// Its digest; nil when its record is corrupt.
-    package let digest: RecordDigest?
+    public let digest: RecordDigest?
     /// The part of the encoded record that the `ListShape` selects. Empty for `digests`.
-    package let record: ByteBuffer
+    public let record: ByteBuffer
     /// Whether one of its versions has an expiry.
-    package let hasExpiry: Bool
+    public let hasExpiry: Bool
     /// Whether the object has a version, even an expired one. A corrupt record counts as live.
-    package let isLive: Bool
+    public let isLive: Bool
     /// The record's contribution to bucket statistics. Set only in a listing of `digests`.
-    package private(set) var footprint = Footprint()
+    public private(set) var footprint = Footprint()
 
-    package init(
+    public init(
         name: ObjectName, digest: RecordDigest?, record: ByteBuffer = ByteBuffer(), hasExpiry: Bool = false,
         isLive: Bool = true
     ) {
@@ -74,7 +74,7 @@ package struct ListedObject: Sendable {
     }
 
     /// The listing entry for `stored`. Nil if the record is absent or has expired by `moment`.
-    package init?(_ name: ObjectName, _ stored: StoredRecord, _ shape: ListShape, overBefore moment: WallTime? = nil) {
+    public init?(_ name: ObjectName, _ stored: StoredRecord, _ shape: ListShape, overBefore moment: WallTime? = nil) {
         switch stored {
         case .absent: return nil
         case .present(let record) where moment.map(record.isOver) ?? false: return nil
@@ -100,28 +100,28 @@ package struct ListedObject: Sendable {
     }
 
     /// The size of the name and the record, which counts toward a page's `bytesMax`.
-    package var bytes: Int { self.name.bucket.readableBytes + self.name.key.readableBytes + self.record.readableBytes }
+    public var bytes: Int { self.name.bucket.readableBytes + self.name.key.readableBytes + self.record.readableBytes }
 }
 
 /// A part of a listing, in storage order.
-package struct ObjectPage: Sendable {
+public struct ObjectPage: Sendable {
     /// The objects.
-    package var entries: [ListedObject] = []
+    public var entries: [ListedObject] = []
     /// The first object of the next page, or nil if this is the last page.
-    package var next: ObjectName?
+    public var next: ObjectName?
     /// The position of `next` in the expiry index (`Ending`). For `EndingRange.passed`, it may lie beyond the range.
-    package var nextEnding: EndingPlace?
+    public var nextEnding: EndingPlace?
     /// Whether this is the last page.
-    package var isComplete: Bool { self.next == nil }
+    public var isComplete: Bool { self.next == nil }
 
     /// An empty page.
-    package init() {}
+    public init() {}
 
     /// A listing examines at most this many objects for each entry that it may return.
     private static let lookedFactor = 16
 
     /// Fills a page from `records`, which must be in storage order, up to the limits.
-    package init(
+    public init(
         _ records: some Sequence<(ObjectName, StoredRecord)>, _ countMax: Int, _ bytesMax: Int, _ shape: ListShape,
         overBefore moment: WallTime? = nil, readBytesMax: Int = .max
     ) {
@@ -144,18 +144,18 @@ package struct ObjectPage: Sendable {
     }
 
     /// Whether a listing that has examined `looked` objects may examine another.
-    package static func mayLook(_ looked: Int, _ countMax: Int) -> Bool { looked / Self.lookedFactor < countMax }
+    public static func mayLook(_ looked: Int, _ countMax: Int) -> Bool { looked / Self.lookedFactor < countMax }
 
     /// Whether another entry fits in a page that has `bytes` bytes. The first entry always fits.
-    package func hasRoom(_ bytes: Int, _ countMax: Int, _ bytesMax: Int) -> Bool {
+    public func hasRoom(_ bytes: Int, _ countMax: Int, _ bytesMax: Int) -> Bool {
         self.entries.isEmpty || (self.entries.count < countMax && bytes < bytesMax)
     }
 }
 
 /// The effect of a write on an object's record, for code that maintains totals over records.
-package struct RecordChange: Hashable, Sendable {
+public struct RecordChange: Hashable, Sendable {
     /// The record before the write.
-    package enum Before: Hashable, Sendable {
+    public enum Before: Hashable, Sendable {
         case absent
         /// A record with this digest.
         case record(RecordDigest)
@@ -164,7 +164,7 @@ package struct RecordChange: Hashable, Sendable {
     }
 
     /// Whether the write created or deleted the key. A record without versions is a deleted key.
-    package enum Existence: Hashable, Sendable {
+    public enum Existence: Hashable, Sendable {
         /// The key was neither created nor deleted.
         case same
         /// The key is now live, and was absent, deleted or corrupt before.
@@ -174,7 +174,7 @@ package struct RecordChange: Hashable, Sendable {
     }
 
     /// The effect of the write on the versions.
-    package enum Effect: Hashable, Sendable {
+    public enum Effect: Hashable, Sendable {
         /// The versions may have changed.
         case write
         /// Only the ballot has changed.
@@ -183,20 +183,20 @@ package struct RecordChange: Hashable, Sendable {
         case rollback
     }
 
-    package let effect: Effect
-    package let before: Before
-    package let existence: Existence
+    public let effect: Effect
+    public let before: Before
+    public let existence: Existence
     /// The digest of the new record.
-    package let after: RecordDigest
+    public let after: RecordDigest
     /// The footprints of the old and the new record.
-    package var footprints: (old: Footprint, new: Footprint) { (self.old, self.new) }
+    public var footprints: (old: Footprint, new: Footprint) { (self.old, self.new) }
     /// The new record's additional entry in the endings index. See `Ending(ofFieldsIn:)`.
-    package private(set) var fieldsEnding: Ending?
+    public private(set) var fieldsEnding: Ending?
     private let old: Footprint
     private let new: Footprint
 
     /// Describes the replacement of `stored` by `after`.
-    package init(_ stored: StoredRecord, after: ObjectRecord, effect: Effect = .write) {
+    public init(_ stored: StoredRecord, after: ObjectRecord, effect: Effect = .write) {
         var before = Before.absent
         var old = Footprint()
         switch stored {

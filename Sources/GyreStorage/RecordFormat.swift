@@ -1,33 +1,33 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import NIOCore
+public import NIOCore
 
 /// An object's record in its stored form: the canonical encoding of its `Siblings`, and their digest.
 ///
 /// It is built only from bytes that this node has encoded or decoded, so every stored record can be read back.
-package struct ObjectRecord: Sendable {
+public struct ObjectRecord: Sendable {
     /// The size to which a put may grow a record with several siblings. A single value has its own limit. Merges ignore
     /// this limit, so concurrent coordinators can each contribute this much.
-    package static let siblingBytesMax = 9 << 20
+    public static let siblingBytesMax = 9 << 20
     /// A record may always be this much larger than its longest string value. Otherwise a put of a very large string
     /// would fail because of one small sibling.
     static let besideStringBytesMax = 1 << 20
     /// A record above this size may be stored in a value file instead of in LevelDB.
-    package static let largeBytes = 16 << 10
+    public static let largeBytes = 16 << 10
 
     /// Canonical `Siblings` bytes; possibly a slice.
-    package let body: ByteBuffer
+    public let body: ByteBuffer
     /// The digest of `body`, seeded with the object's token.
-    package let digest: RecordDigest
+    public let digest: RecordDigest
     /// The number of versions. Zero for a tombstone.
-    package let versionCount: Int
+    public let versionCount: Int
     /// Whether any version has an expiry.
-    package let hasExpiry: Bool
+    public let hasExpiry: Bool
     /// False if the record is known not to be a hash in which all fields expire. This saves each write a scan of `body`.
-    package let mayHaveFieldsEnd: Bool
+    public let mayHaveFieldsEnd: Bool
 
     /// The caller must ensure that the other arguments match `body`.
-    package init(
+    public init(
         body: ByteBuffer, digest: RecordDigest, versionCount: Int, hasExpiry: Bool, mayHaveFieldsEnd: Bool = true
     ) {
         self.body = body
@@ -54,7 +54,7 @@ package struct ObjectRecord: Sendable {
 }
 
 /// The result of looking up a record.
-package enum StoredRecord: Sendable {
+public enum StoredRecord: Sendable {
     case absent
     /// A record with a valid digest.
     case present(ObjectRecord)
@@ -66,27 +66,27 @@ package enum StoredRecord: Sendable {
 /// format is frozen (docs/internals/storage-format.md).
 ///
 /// The digest is seeded with the key's token, so a valid record under the wrong key is detected too.
-package enum RecordFormat {
+public enum RecordFormat {
     /// The version byte.
-    package static let version: UInt8 = 0x01
+    public static let version: UInt8 = 0x01
     /// The size of the header: the version byte and the digest.
-    package static let headBytes = 9
+    public static let headBytes = 9
 
     /// Appends the value bytes of `record`.
-    package static func write(_ record: ObjectRecord, into buffer: inout ByteWriter) {
+    public static func write(_ record: ObjectRecord, into buffer: inout ByteWriter) {
         self.writeHead(of: record, into: &buffer)
         buffer.writeImmutableBuffer(record.body)
     }
 
     /// Appends the version byte and the digest.
-    package static func writeHead(of record: ObjectRecord, into buffer: inout ByteWriter) {
+    public static func writeHead(of record: ObjectRecord, into buffer: inout ByteWriter) {
         buffer.writeInteger(self.version)
         buffer.writeInteger(record.digest.rawValue)
     }
 
     /// Decodes the value stored under `name`. The record's body is a slice of `value`. Verifies the version byte and
     /// the digest, but does not validate the whole body.
-    package static func read(_ value: ByteBuffer, name: ObjectName) -> StoredRecord {
+    public static func read(_ value: ByteBuffer, name: ObjectName) -> StoredRecord {
         var reader = ByteReader(value)
         guard (try? reader.readFixed(as: UInt8.self)) == self.version,
             let digest = try? reader.readFixed(as: UInt64.self),
@@ -110,7 +110,7 @@ package enum RecordFormat {
 ///
 /// Their values have the same layout as an object's. The digest is seeded with the raw value, which detects swapped
 /// records.
-package enum NodeRecord: UInt8, Sendable, CaseIterable {
+public enum NodeRecord: UInt8, Sendable, CaseIterable {
     // On disk; never renumber. Documents follow at 0x10 + `StorageRequest.Document`.
     /// The numbers of keys and of tombstones: 8 bytes each, big-endian.
     case counts = 0x01
@@ -170,7 +170,7 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     case scrub = 0x22
 
     /// The record that stores `document`.
-    package init(_ document: StorageRequest.Document) {
+    public init(_ document: StorageRequest.Document) {
         switch document {
         case .members: self = .members
         case .buckets: self = .buckets
@@ -194,10 +194,10 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     }
 
     /// The storage key.
-    package var key: ByteBuffer { ByteBuffer(bytes: [StorageTable.node.rawValue, self.rawValue]) }
+    public var key: ByteBuffer { ByteBuffer(bytes: [StorageTable.node.rawValue, self.rawValue]) }
 
     /// Encodes `body` as a stored value, with the version byte and the digest.
-    package func value(_ body: ByteBuffer) -> ByteBuffer {
+    public func value(_ body: ByteBuffer) -> ByteBuffer {
         var value = ByteWriter()
         value.writeInteger(RecordFormat.version)
         value.writeInteger(StableHash.xxh3(body, seed: UInt64(self.rawValue)))
@@ -206,7 +206,7 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
     }
 
     /// Extracts the body from a stored value. Throws for an unknown version or a wrong digest.
-    package func body(_ value: ByteBuffer) throws(DecodeError) -> ByteBuffer {
+    public func body(_ value: ByteBuffer) throws(DecodeError) -> ByteBuffer {
         var reader = ByteReader(value)
         guard try reader.readFixed(as: UInt8.self) == RecordFormat.version else {
             throw .invalid(field: "record version")
@@ -219,19 +219,19 @@ package enum NodeRecord: UInt8, Sendable, CaseIterable {
 }
 
 /// The numbers of live keys and of tombstones in a store.
-package struct ObjectCounts: Hashable, Sendable {
+public struct ObjectCounts: Hashable, Sendable {
     /// Objects with at least one sibling.
-    package var keys: UInt64 = 0
+    public var keys: UInt64 = 0
     /// Objects with no versions, or with only delete markers and long-expired versions (`Version.isEnded`).
-    package var tombstones: UInt64 = 0
+    public var tombstones: UInt64 = 0
 
-    package init() {}
+    public init() {}
 
     /// Updates the counts when `record` replaces `stored`.
     ///
     /// If `stored` is corrupt, it is unknown whether it counted as a key or as a tombstone, so the counts stay
     /// unchanged.
-    package mutating func replace(_ stored: StoredRecord, with record: ObjectRecord) {
+    public mutating func replace(_ stored: StoredRecord, with record: ObjectRecord) {
         switch stored {
         case .corrupt: return
         case .absent: break
@@ -242,13 +242,13 @@ package struct ObjectCounts: Hashable, Sendable {
     }
 
     /// Updates the counts when `stored` is removed. A corrupt record stays counted, because its kind is unknown.
-    package mutating func remove(_ stored: StoredRecord) {
+    public mutating func remove(_ stored: StoredRecord) {
         guard case .present(let old) = stored else { return }
         if old.isLive { self.keys &-= 1 } else { self.tombstones &-= 1 }
     }
 
     /// The body of the counts record.
-    package var body: ByteBuffer {
+    public var body: ByteBuffer {
         var buffer = ByteWriter()
         buffer.writeInteger(self.keys)
         buffer.writeInteger(self.tombstones)
@@ -256,7 +256,7 @@ package struct ObjectCounts: Hashable, Sendable {
     }
 
     /// Reads what `body` wrote.
-    package init(decoding body: ByteBuffer) throws(DecodeError) {
+    public init(decoding body: ByteBuffer) throws(DecodeError) {
         var rest = ByteReader(body)
         self.keys = try rest.readFixed(as: UInt64.self)
         self.tombstones = try rest.readFixed(as: UInt64.self)

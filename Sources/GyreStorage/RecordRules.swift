@@ -1,13 +1,13 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import NIOCore
+public import NIOCore
 
 /// The result of applying one write to an object's record.
-package struct RecordDecision: Sendable {
+public struct RecordDecision: Sendable {
     /// The reply to send once `write` is durable.
-    package let outcome: StorageOutcome
+    public let outcome: StorageOutcome
     /// The record to write, or nil if the stored record is unchanged.
-    package let write: ObjectRecord?
+    public let write: ObjectRecord?
 
     /// Writes nothing.
     init(_ outcome: StorageOutcome) {
@@ -23,9 +23,9 @@ package struct RecordDecision: Sendable {
 }
 
 /// The rules of reading, updating, merging and healing a record, shared by every engine. Pure functions.
-package enum RecordRules {
+public enum RecordRules {
     /// The reply to a read of `stored` at `depth`.
-    package static func read(_ stored: StoredRecord, depth: ReadDepth) -> StorageOutcome {
+    public static func read(_ stored: StoredRecord, depth: ReadDepth) -> StorageOutcome {
         switch stored {
         case .absent: .absent
         case .corrupt: .refused(.corrupt)
@@ -37,7 +37,7 @@ package enum RecordRules {
     ///
     /// The update is refused if the record is corrupt, because the new version's context would omit dots that the
     /// coordinator has already issued. The sibling limit applies only to a put that increases the number of siblings.
-    package static func update(_ stored: StoredRecord, _ update: Update, name: ObjectName) -> RecordDecision {
+    public static func update(_ stored: StoredRecord, _ update: Update, name: ObjectName) -> RecordDecision {
         if let refusal = self.refusal(toExtend: stored, by: update) { return RecordDecision(.refused(refusal)) }
         guard
             case .put(let version, let seen, ifAbsent: false, _, _, let isDated, let byRules, _, let proposal, _) =
@@ -52,7 +52,7 @@ package enum RecordRules {
 
     /// The record that results from applying `update` to `read`, or nil if it is refused. An empty `read` is an absent
     /// record.
-    package static func updated(_ read: ByteBuffer, _ update: Update, name: ObjectName) -> ByteBuffer? {
+    public static func updated(_ read: ByteBuffer, _ update: Update, name: ObjectName) -> ByteBuffer? {
         guard
             case .updated(let record, _, _, _) = self.update(self.storedRecord(read, name), update, name: name).outcome
         else {
@@ -62,7 +62,7 @@ package enum RecordRules {
     }
 
     /// Whether a replica that returned `read` can merge `record`, which may be a tail.
-    package static func fits(_ record: ByteBuffer, onto read: ByteBuffer, name: ObjectName) -> Bool {
+    public static func fits(_ record: ByteBuffer, onto read: ByteBuffer, name: ObjectName) -> Bool {
         if case .merged = self.merge(self.storedRecord(read, name), record, name: name, heals: false).outcome {
             true
         } else {
@@ -71,7 +71,7 @@ package enum RecordRules {
     }
 
     /// The record that a replica which has `read` stores when it merges `record`; nil if it refuses the merge.
-    package static func merged(_ record: ByteBuffer, onto read: ByteBuffer, name: ObjectName) -> ByteBuffer? {
+    public static func merged(_ record: ByteBuffer, onto read: ByteBuffer, name: ObjectName) -> ByteBuffer? {
         let decision = self.merge(self.storedRecord(read, name), record, name: name, heals: false)
         guard case .merged = decision.outcome else { return nil }
         return decision.write?.body ?? read
@@ -87,7 +87,7 @@ package enum RecordRules {
     }
 
     /// Like `update`, but without the fast path for ordinary puts.
-    package static func updateDecoded(_ stored: StoredRecord, _ update: Update, name: ObjectName) -> RecordDecision {
+    public static func updateDecoded(_ stored: StoredRecord, _ update: Update, name: ObjectName) -> RecordDecision {
         guard var siblings = self.siblings(of: stored) else { return RecordDecision(.refused(.corrupt)) }
         let shown: VersionVector
         var entry: ByteBuffer?
@@ -219,7 +219,7 @@ package enum RecordRules {
     /// Removes the versions that expired before `moment`. If `date` is given, versions written before it are kept.
     /// Replicas end up with the same record even if they do this at different times, because the expiry is part of the
     /// version and the context is kept.
-    package static func collect(
+    public static func collect(
         _ stored: StoredRecord, expiredBefore moment: WallTime, datedSince date: WallTime? = nil, retires: Bool = false,
         name: ObjectName
     ) -> RecordDecision {
@@ -245,7 +245,7 @@ package enum RecordRules {
     }
 
     /// Like `collect`, for an encoded record. Returns nil if nothing changes.
-    package static func collected(
+    public static func collected(
         _ record: ByteBuffer, expiredBefore moment: WallTime, datedSince date: WallTime?, retires: Bool,
         name: ObjectName
     ) -> ByteBuffer? {
@@ -256,7 +256,7 @@ package enum RecordRules {
     /// Merges another replica's record into the stored one. With `heals`, a corrupt stored record is replaced.
     ///
     /// An empty record, which stands for a key that was never written, is never stored and cannot heal a corrupt one.
-    package static func merge(
+    public static func merge(
         _ stored: StoredRecord, _ incoming: ByteBuffer, name: ObjectName, heals: Bool
     ) -> RecordDecision {
         let digest = RecordDigest(of: incoming, name: name)
@@ -305,7 +305,7 @@ package enum RecordRules {
 
     /// Heals a record that is corrupt on disk by merging `incoming` into `known`, an intact copy from the cache. The
     /// result is written even if it equals `known`.
-    package static func restore(_ known: ObjectRecord, _ incoming: ByteBuffer, name: ObjectName) -> RecordDecision {
+    public static func restore(_ known: ObjectRecord, _ incoming: ByteBuffer, name: ObjectName) -> RecordDecision {
         let decision = self.merge(.present(known), incoming, name: name, heals: false)
         guard case .merged(let digest, let clash, _) = decision.outcome else { return decision }
         let record = decision.write ?? known
@@ -315,7 +315,7 @@ package enum RecordRules {
 
     /// Whether a hint that was delivered with `digest` may be dropped, which requires that it has not changed since. A
     /// nil digest drops a corrupt hint, and anti-entropy then repairs its target.
-    package static func mayDrop(_ stored: StoredRecord, _ digest: RecordDigest?) -> Bool {
+    public static func mayDrop(_ stored: StoredRecord, _ digest: RecordDigest?) -> Bool {
         switch stored {
         case .absent: false
         case .corrupt: digest == nil

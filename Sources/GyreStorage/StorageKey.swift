@@ -1,8 +1,8 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// The first byte of every storage key: which table a record belongs to (docs/internals/storage-format.md).
-package enum StorageTable: UInt8, Sendable {
+public enum StorageTable: UInt8, Sendable {
     // On disk; never renumber.
     /// The node's own records: counts, lease, identity and documents.
     case node = 0x00
@@ -29,24 +29,24 @@ package enum StorageTable: UInt8, Sendable {
 /// The storage key of a record: table, token (8 bytes, big-endian), bucket length (1 byte), bucket, key.
 ///
 /// Keys sort by token first, so a partition is one contiguous range. `ObjectName` has the same order.
-package enum StorageKey {
+public enum StorageKey {
     /// The bytes before the bucket: table, token, bucket length.
-    package static let headBytes = 10
+    public static let headBytes = 10
     /// The bytes of the target in the storage key of a hint.
-    package static let targetBytes = 8
+    public static let targetBytes = 8
     /// The longest storage key.
-    package static let bytesMax =
+    public static let bytesMax =
         Self.headBytes + Self.targetBytes + ObjectName.bucketBytesMax + ObjectName.keyBytesMax
 
     /// Appends the storage key of the object `name`.
-    package static func write(_ name: ObjectName, into buffer: inout ByteWriter) {
+    public static func write(_ name: ObjectName, into buffer: inout ByteWriter) {
         buffer.writeInteger(StorageTable.objects.rawValue)
         self.writeRest(name, into: &buffer)
     }
 
     /// Appends the storage key of a hint: table, target (8 bytes, big-endian), then the token, bucket and key as for an
     /// object.
-    package static func writeHint(for target: NodeID, _ name: ObjectName, into buffer: inout ByteWriter) {
+    public static func writeHint(for target: NodeID, _ name: ObjectName, into buffer: inout ByteWriter) {
         buffer.writeInteger(StorageTable.hints.rawValue)
         buffer.writeInteger(target.rawValue)
         self.writeRest(name, into: &buffer)
@@ -61,14 +61,14 @@ package enum StorageKey {
     }
 
     /// The storage key of the object `name`.
-    package static func bytes(of name: ObjectName) -> ByteBuffer {
+    public static func bytes(of name: ObjectName) -> ByteBuffer {
         var writer = ByteWriter(capacity: self.headBytes + name.bucket.readableBytes + name.key.readableBytes)
         self.write(name, into: &writer)
         return writer.finish()
     }
 
     /// The storage key at which a scan of the objects from `token` on starts.
-    package static func lowerBound(of token: Token) -> ByteBuffer {
+    public static func lowerBound(of token: Token) -> ByteBuffer {
         var buffer = ByteWriter()
         buffer.writeInteger(StorageTable.objects.rawValue)
         buffer.writeInteger(token.rawValue)
@@ -77,14 +77,14 @@ package enum StorageKey {
 
     /// Appends the key of an entry in the endings index: table, ending (8 bytes, big-endian), then the token, bucket
     /// and key as for an object.
-    package static func writeEnding(_ ending: Ending, _ name: ObjectName, into buffer: inout ByteWriter) {
+    public static func writeEnding(_ ending: Ending, _ name: ObjectName, into buffer: inout ByteWriter) {
         buffer.writeInteger(StorageTable.endings.rawValue)
         buffer.writeInteger(ending.rawValue)
         self.writeRest(name, into: &buffer)
     }
 
     /// The storage key at which a scan of the endings index starts, given an ending and optionally a token.
-    package static func lowerBound(of ending: Ending, from token: Token? = nil) -> ByteBuffer {
+    public static func lowerBound(of ending: Ending, from token: Token? = nil) -> ByteBuffer {
         var buffer = ByteWriter()
         buffer.writeInteger(StorageTable.endings.rawValue)
         buffer.writeInteger(ending.rawValue)
@@ -95,7 +95,7 @@ package enum StorageKey {
     /// The key of the run of journal entries that ends at `end`: table, key length (2 bytes), the token, bucket and key
     /// as for an object, and `end` (4 bytes). A larger `end` is written as 0xFFFFFFFF and 8 more bytes, which preserves
     /// the order.
-    package static func run(of name: ObjectName, end: Int) -> ByteBuffer {
+    public static func run(of name: ObjectName, end: Int) -> ByteBuffer {
         var buffer = ByteWriter()
         buffer.writeInteger(StorageTable.journals.rawValue)
         buffer.writeInteger(UInt16(clamping: name.key.readableBytes))
@@ -106,7 +106,7 @@ package enum StorageKey {
     }
 
     /// The storage key of a transaction record: table, then the key that the node chose.
-    package static func transaction(_ key: ByteBuffer) -> ByteBuffer {
+    public static func transaction(_ key: ByteBuffer) -> ByteBuffer {
         var writer = ByteWriter()
         writer.writeInteger(StorageTable.transactions.rawValue)
         writer.writeImmutableBuffer(key)
@@ -114,7 +114,7 @@ package enum StorageKey {
     }
 
     /// The storage key of a Merkle tree checkpoint: table, `number` (4 bytes, big-endian).
-    package static func checkpoint(_ number: UInt32) -> ByteBuffer {
+    public static func checkpoint(_ number: UInt32) -> ByteBuffer {
         var buffer = ByteWriter()
         buffer.writeInteger(StorageTable.trees.rawValue)
         buffer.writeInteger(number)
@@ -122,7 +122,7 @@ package enum StorageKey {
     }
 
     /// Where a scan of the hints for `target` starts.
-    package static func lowerBound(ofHintsFor target: NodeID) -> ByteBuffer {
+    public static func lowerBound(ofHintsFor target: NodeID) -> ByteBuffer {
         var buffer = ByteWriter()
         buffer.writeInteger(StorageTable.hints.rawValue)
         buffer.writeInteger(target.rawValue)
@@ -130,7 +130,7 @@ package enum StorageKey {
     }
 
     /// Decodes the storage key of an object. Throws for a wrong table, a wrong token or an invalid length.
-    package static func name(from key: ByteBuffer) throws(DecodeError) -> ObjectName {
+    public static func name(from key: ByteBuffer) throws(DecodeError) -> ObjectName {
         var rest = ByteReader(key)
         guard try rest.readFixed(as: UInt8.self) == StorageTable.objects.rawValue else {
             throw .invalid(field: "storage table")
@@ -139,7 +139,7 @@ package enum StorageKey {
     }
 
     /// Decodes the storage key of a hint for `target`. Throws like `name(from:)`, and also for another target.
-    package static func hintName(from key: ByteBuffer, target: NodeID) throws(DecodeError) -> ObjectName {
+    public static func hintName(from key: ByteBuffer, target: NodeID) throws(DecodeError) -> ObjectName {
         var rest = ByteReader(key)
         guard try rest.readFixed(as: UInt8.self) == StorageTable.hints.rawValue,
             try rest.readFixed(as: UInt64.self) == target.rawValue
@@ -148,7 +148,7 @@ package enum StorageKey {
     }
 
     /// Decodes a key written by `writeEnding`. Throws like `name(from:)`.
-    package static func ending(from key: ByteBuffer) throws(DecodeError) -> (ending: Ending, name: ObjectName) {
+    public static func ending(from key: ByteBuffer) throws(DecodeError) -> (ending: Ending, name: ObjectName) {
         var rest = ByteReader(key)
         guard try rest.readFixed(as: UInt8.self) == StorageTable.endings.rawValue else {
             throw .invalid(field: "storage table")

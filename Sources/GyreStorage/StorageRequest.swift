@@ -1,35 +1,35 @@
-package import GyreBase
-package import GyreCausality
-package import NIOCore
+public import GyreBase
+public import GyreCausality
+public import NIOCore
 
 /// Identifies a storage request. The reply carries the same tag.
-package struct StorageTag: Hashable, Sendable {
+public struct StorageTag: Hashable, Sendable {
     /// Chosen by the node, unique among its requests in flight.
-    package let rawValue: UInt64
+    public let rawValue: UInt64
 
-    package init(rawValue: UInt64) { self.rawValue = rawValue }
+    public init(rawValue: UInt64) { self.rawValue = rawValue }
 
     // swift-format-ignore: NoLeadingUnderscores
     /// The hash function that `Dictionary` calls.
-    package func _rawHashValue(seed: Int) -> Int { tableHash(self.rawValue, seed: seed) }
+    public func _rawHashValue(seed: Int) -> Int { tableHash(self.rawValue, seed: seed) }
 }
 
 /// A 64-bit hash of an object's canonical record. Equal records of one key have equal digests.
 ///
 /// It is the XXH3 of the canonical bytes, seeded with the key's token. It also serves as the record's checksum on disk.
-package struct RecordDigest: Hashable, Sendable {
-    package let rawValue: UInt64
+public struct RecordDigest: Hashable, Sendable {
+    public let rawValue: UInt64
 
-    package init(rawValue: UInt64) { self.rawValue = rawValue }
+    public init(rawValue: UInt64) { self.rawValue = rawValue }
 
     /// Computes the digest of `record`, the canonical `Siblings` bytes stored under `name`.
-    package init(of record: ByteBuffer, name: ObjectName) {
+    public init(of record: ByteBuffer, name: ObjectName) {
         self.rawValue = Siblings.hash(record, seed: name.token.rawValue)
     }
 }
 
 /// A client's put or delete, which the coordinator applies to its local record.
-package enum Update: Sendable {
+public enum Update: Sendable {
     /// Adds a version with a new dot.
     ///
     /// - `ifAbsent`: the put is refused if any sibling is live at `now`.
@@ -49,14 +49,14 @@ package enum Update: Sendable {
     /// Whether the new version may reuse the stored value, in which case the tail of a journal is not enough.
     ///
     /// An increment of a string that is not a number keeps that string.
-    package var mayKeepValue: Bool {
+    public var mayKeepValue: Bool {
         guard case .put(let version, _, _, _, _, _, _, _, _, _) = self else { return false }
         return version.metadata.increment != nil
     }
 }
 
 /// The part of a record that a read returns.
-package enum ReadDepth: Hashable, Sendable {
+public enum ReadDepth: Hashable, Sendable {
     /// The digest only.
     case digest
     /// The whole record.
@@ -71,7 +71,7 @@ package enum ReadDepth: Hashable, Sendable {
 }
 
 /// How urgent a merge is, and whether its reply waits for a sync.
-package enum MergeKind: Hashable, Sendable {
+public enum MergeKind: Hashable, Sendable {
     /// A client may be waiting for it.
     case foreground
     /// No client is waiting for it, so other requests may overtake it.
@@ -88,7 +88,7 @@ package enum MergeKind: Hashable, Sendable {
 ///
 /// A reply to a write means that the write is durable, as defined by the node's `durability` setting. With `always`, it
 /// has been synced. The exception is a merge of the kind `prepared`.
-package enum StorageRequest: Sendable {
+public enum StorageRequest: Sendable {
     /// Looks an object up. Replies: `record`, `digest`, `absent`, `refused(.corrupt)`.
     case read(StorageTag, ObjectName, ReadDepth)
     /// Atomically applies an update to the stored record. Replies: `updated`, `refused`.
@@ -133,7 +133,7 @@ package enum StorageRequest: Sendable {
     indirect case view(StorageTag, UInt64, ViewRequest)
 
     /// The small pieces of node state that are stored beside the objects.
-    package enum Document: UInt8, Sendable, CaseIterable {
+    public enum Document: UInt8, Sendable, CaseIterable {
         // On disk; never renumber.
         /// The members known at the last change, read again at the next start.
         case members = 1
@@ -174,7 +174,7 @@ package enum StorageRequest: Sendable {
         case scrub = 18
     }
 
-    package var tag: StorageTag {
+    public var tag: StorageTag {
         switch self {
         case .read(let tag, _, _), .update(let tag, _, _), .merge(let tag, _, _, _, _, _), .heal(let tag, _, _),
             .lease(let tag, _), .keep(let tag, _, _), .figures(let tag), .hint(let tag, _), .list(let tag, _),
@@ -185,7 +185,7 @@ package enum StorageRequest: Sendable {
     }
 
     /// Whether the request is read-only. Such requests may overtake others and run on another thread.
-    package var isRead: Bool {
+    public var isRead: Bool {
         switch self {
         case .read, .figures, .changes(_, .read), .view: true
         case .update, .merge, .heal, .lease, .keep, .collect, .checkpoint, .remove, .endings, .transactions, .changes:
@@ -197,7 +197,7 @@ package enum StorageRequest: Sendable {
 
     /// Whether the request is bulk work for which no client is waiting. Client requests overtake it, and it is executed
     /// in batches of weight `pieceMax`.
-    package var isBackground: Bool {
+    public var isBackground: Bool {
         switch self {
         case .merge(_, _, _, let kind, _, _): kind == .background
         case .list(_, let range): range.isOrdered || !range.shape.isOfHeads
@@ -207,12 +207,12 @@ package enum StorageRequest: Sendable {
     }
 
     /// Whether the request may be answered before it is synced, under any `durability`.
-    package var isPreparedMerge: Bool {
+    public var isPreparedMerge: Bool {
         if case .merge(_, _, _, .prepared, _, _) = self { true } else { false }
     }
 
     /// Whether the request reads only from disk, and so does not see earlier writes of the same commit.
-    package var seesDiskOnly: Bool {
+    public var seesDiskOnly: Bool {
         switch self {
         case .list, .remove, .endings: true
         case .read, .update, .merge, .heal, .lease, .keep, .figures, .checkpoint, .hint, .collect, .transactions,
@@ -222,7 +222,7 @@ package enum StorageRequest: Sendable {
     }
 
     /// The approximate cost of the request, where a merge costs 1.
-    package var weight: Int {
+    public var weight: Int {
         switch self {
         case .remove(_, let objects): objects.count
         case .list(_, let range): range.countMax / 2
@@ -233,7 +233,7 @@ package enum StorageRequest: Sendable {
     }
 
     /// The object that an update, merge, heal or hint write changes. Nil for all other requests.
-    package var written: ObjectName? {
+    public var written: ObjectName? {
         switch self {
         case .update(_, let name, _), .merge(_, let name, _, _, _, _), .heal(_, let name, _): name
         case .hint(_, .keep(_, let name, _, _)), .hint(_, .update(_, let name, _, _)), .hint(_, .drop(_, let name, _)):
@@ -243,7 +243,7 @@ package enum StorageRequest: Sendable {
     }
 
     /// The approximate size of the value or record that the request writes.
-    package var writtenBytes: Int {
+    public var writtenBytes: Int {
         switch self {
         case .update(_, _, .put(let version, _, _, _, _, _, _, _, _, _)),
             .hint(_, .update(_, _, .put(let version, _, _, _, _, _, _, _, _, _), _)):
@@ -255,32 +255,32 @@ package enum StorageRequest: Sendable {
     }
 
     /// A write of this size or more is large, and small writes may overtake it.
-    package static let largeBytes = 32 << 10
+    public static let largeBytes = 32 << 10
     /// Large writes go to disk in batches of this many bytes. A batch has at least one write.
-    package static let largePieceBytes = 1 << 20
+    public static let largePieceBytes = 1 << 20
 
     /// The total weight of the background requests that run between two checks for client requests. A batch has at
     /// least one request, and takes about three milliseconds on one processor.
-    package static let pieceMax = 192
+    public static let pieceMax = 192
 }
 
 /// Queries over a batch. They are defined here because another module would copy each request to inspect it.
 extension [StorageRequest] {
     /// The number of read-only requests.
-    package var readCount: Int { self.indices.count { self[$0].isRead } }
+    public var readCount: Int { self.indices.count { self[$0].isRead } }
 
     /// Whether `range` is not empty, and all requests in it are merges that need no sync.
-    package func arePreparedMerges(in range: Range<Int>) -> Bool {
+    public func arePreparedMerges(in range: Range<Int>) -> Bool {
         !range.isEmpty && range.allSatisfy { self[$0].isPreparedMerge }
     }
 
     /// Whether `isRead` equals `reads` for every request, and none is a background request or a large write.
-    package func arePlain(reads: Bool) -> Bool {
+    public func arePlain(reads: Bool) -> Bool {
         self.allSatisfy { $0.isRead == reads && !$0.isBackground && $0.writtenBytes < StorageRequest.largeBytes }
     }
 
     /// The tokens of the objects that the requests in `range` write.
-    package func writtenTokens(in range: Range<Int>) -> [Token] {
+    public func writtenTokens(in range: Range<Int>) -> [Token] {
         var tokens: [Token] = []
         tokens.reserveCapacity(range.count)
         for index in range { if let token = self[index].written?.token { tokens.append(token) } }
@@ -289,7 +289,7 @@ extension [StorageRequest] {
 }
 
 /// Why storage refused a request. A refused request changes nothing.
-package enum StorageRefusal: Hashable, Sendable {
+public enum StorageRefusal: Hashable, Sendable {
     /// The stored record fails its checksum or cannot be decoded. It must be recovered from other replicas.
     case corrupt
     /// The bytes to merge are not a canonical record.
@@ -327,33 +327,33 @@ package enum StorageRefusal: Hashable, Sendable {
 }
 
 /// The statistics of one store, for `gyre status` and metrics.
-package struct StorageFigures: Hashable, Sendable {
+public struct StorageFigures: Hashable, Sendable {
     /// Objects with at least one sibling.
-    package var keys: UInt64 = 0
+    public var keys: UInt64 = 0
     /// Fully deleted objects whose causal context is kept.
-    package var tombstones: UInt64 = 0
+    public var tombstones: UInt64 = 0
     /// Bytes of all files.
-    package var diskBytes: UInt64 = 0
+    public var diskBytes: UInt64 = 0
     /// Records found corrupt since the start.
-    package var corruptRecords: UInt64 = 0
+    public var corruptRecords: UInt64 = 0
     /// Whether a file of the store was found damaged since the start. Healing its records does not repair the file.
-    package var isDamaged = false
+    public var isDamaged = false
     /// The number of group commits since startup.
-    package var commits: UInt64 = 0
+    public var commits: UInt64 = 0
     /// Writes in all group commits since the start.
-    package var committedWrites: UInt64 = 0
+    public var committedWrites: UInt64 = 0
     /// The number of Bloom filter lookups since startup.
-    package var filterChecks: UInt64 = 0
+    public var filterChecks: UInt64 = 0
     /// The number of Bloom filter lookups that reported the key as absent.
-    package var filterNegatives: UInt64 = 0
+    public var filterNegatives: UInt64 = 0
     /// The non-empty hint backlogs, sorted by node.
-    package var hints: [HintBacklog] = []
+    public var hints: [HintBacklog] = []
 
-    package init() {}
+    public init() {}
 }
 
 /// The result of one storage request.
-package enum StorageOutcome: Sendable {
+public enum StorageOutcome: Sendable {
     /// The whole record, as canonical `Siblings` bytes.
     case record(ByteBuffer, RecordDigest)
     /// The digest of the stored record.
@@ -389,21 +389,21 @@ package enum StorageOutcome: Sendable {
 }
 
 /// The answer to one request.
-package struct StorageReply: Sendable {
+public struct StorageReply: Sendable {
     /// The tag of the request.
-    package let tag: StorageTag
-    package let outcome: StorageOutcome
+    public let tag: StorageTag
+    public let outcome: StorageOutcome
 
-    package init(tag: StorageTag, outcome: StorageOutcome) {
+    public init(tag: StorageTag, outcome: StorageOutcome) {
         self.tag = tag
         self.outcome = outcome
     }
 }
 
 /// A fatal disk error. The process must stop acknowledging writes and exit.
-package struct StorageFailure: Error, Equatable, Sendable, CustomStringConvertible {
+public struct StorageFailure: Error, Equatable, Sendable, CustomStringConvertible {
     /// A human-readable description of the failed operation and the system's error.
-    package let description: String
+    public let description: String
 
-    package init(_ description: String) { self.description = description }
+    public init(_ description: String) { self.description = description }
 }

@@ -1,8 +1,8 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// Writes and removals of transaction records, in order. They share one buffer, because every transaction has several.
-package struct TransactionChanges: Sendable {
+public struct TransactionChanges: Sendable {
     /// The length that stands for a removal.
     private static let removal = UInt32.max
     /// Enough for a typical step of a transaction.
@@ -11,22 +11,22 @@ package struct TransactionChanges: Sendable {
     /// For each change, its storage key and its value, each preceded by its length in four bytes.
     private var bytes: ByteBuffer?
 
-    package init() {}
+    public init() {}
 
-    package var isEmpty: Bool { self.bytes == nil }
+    public var isEmpty: Bool { self.bytes == nil }
 
     /// Adds a record. The closures append its key within the table of transactions, and its value.
-    package mutating func put(key: (inout ByteWriter) -> Void, value: (inout ByteWriter) -> Void) {
+    public mutating func put(key: (inout ByteWriter) -> Void, value: (inout ByteWriter) -> Void) {
         self.append(key: key) { Self.writeCounted(value, into: &$0) }
     }
 
     /// Adds the removal of a record.
-    package mutating func remove(key: (inout ByteWriter) -> Void) {
+    public mutating func remove(key: (inout ByteWriter) -> Void) {
         self.append(key: key) { $0.writeInteger(Self.removal) }
     }
 
     /// Calls `body` with the storage key of each change, and with the value, which is nil for a removal.
-    package func visit(_ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer?) -> Void) {
+    public func visit(_ body: (_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer?) -> Void) {
         self.bytes?.withUnsafeReadableBytes { bytes in
             var offset = 0
             func next() -> UnsafeRawBufferPointer? {
@@ -41,7 +41,7 @@ package struct TransactionChanges: Sendable {
     }
 
     /// A copy of each change, with its key within the table of transactions.
-    package var records: [(key: ByteBuffer, value: ByteBuffer?)] {
+    public var records: [(key: ByteBuffer, value: ByteBuffer?)] {
         var records: [(key: ByteBuffer, value: ByteBuffer?)] = []
         self.visit { key, value in
             records.append((ByteBuffer(bytes: key.dropFirst()), value.map { ByteBuffer(bytes: $0) }))

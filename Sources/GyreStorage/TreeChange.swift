@@ -1,9 +1,9 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import NIOCore
+public import NIOCore
 
 /// A change of one object in the `TreeLog`. The encoding is frozen (docs/internals/storage-format.md).
-package enum TreeChange: Hashable, Sendable {
+public enum TreeChange: Hashable, Sendable {
     case write(ObjectName, RecordChange)
     /// `digest` is nil if the record was corrupt. `wasLive` is false for a tombstone.
     case removal(ObjectName, digest: RecordDigest?, wasLive: Bool)
@@ -20,7 +20,7 @@ package enum TreeChange: Hashable, Sendable {
     }
 
     /// The approximate size of a change in addition to its name.
-    package static let overheadBytes = 24
+    public static let overheadBytes = 24
 
     /// Appends a write.
     static func encode(_ change: RecordChange, of name: ObjectName, into writer: inout ByteWriter) {
@@ -49,7 +49,7 @@ package enum TreeChange: Hashable, Sendable {
     }
 
     /// Decodes the changes of one log entry.
-    package static func all(in entry: ByteBuffer) throws(DecodeError) -> [TreeChange] {
+    public static func all(in entry: ByteBuffer) throws(DecodeError) -> [TreeChange] {
         var reader = ByteReader(entry)
         var changes: [TreeChange] = []
         while reader.readableBytes > 0 { changes.append(try TreeChange(decoding: &reader)) }

@@ -1,8 +1,8 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// A step in storing a checkpoint of the Merkle trees. The previous checkpoint stays valid until `commit`.
-package enum CheckpointRequest: Sendable {
+public enum CheckpointRequest: Sendable {
     /// Begins a checkpoint. It must reflect exactly the writes that were answered before this request. Reply: `kept`.
     case begin
     /// Adds encoded trees. Reply: `kept`.
@@ -14,17 +14,17 @@ package enum CheckpointRequest: Sendable {
 }
 
 /// The Merkle trees as the disk has them.
-package struct RecoveredTrees: Sendable {
+public struct RecoveredTrees: Sendable {
     /// The checkpoint of each partition that has one.
-    package var checkpoints: [ByteBuffer] = []
+    public var checkpoints: [ByteBuffer] = []
     /// Whether the store was empty when the log began, so that no checkpoints are needed.
-    package var beginsEmpty = false
+    public var beginsEmpty = false
     /// The log entries to replay (`TreeChange.all(in:)`).
-    package var entries: [ByteBuffer] = []
+    public var entries: [ByteBuffer] = []
     /// Whether changes are being logged. If not, the log begins with the next checkpoint.
-    package var isLogged = false
+    public var isLogged = false
 
-    package init() {}
+    public init() {}
 }
 
 /// The checkpoint of the Merkle trees and the log of the changes since, shared by all storage engines
@@ -32,10 +32,10 @@ package struct RecoveredTrees: Sendable {
 ///
 /// Each commit that changes an object also writes one entry, so the checkpoint and the entries always describe the
 /// store exactly.
-package struct TreeLog: Sendable {
+public struct TreeLog: Sendable {
     /// A write to the store. A nil value removes the record.
-    package typealias Write = (key: ByteBuffer, value: ByteBuffer?)
-    package typealias Records = [(key: ByteBuffer, value: ByteBuffer)]
+    public typealias Write = (key: ByteBuffer, value: ByteBuffer?)
+    public typealias Records = [(key: ByteBuffer, value: ByteBuffer)]
 
     /// The location of the checkpoint and of its entries.
     ///
@@ -71,7 +71,7 @@ package struct TreeLog: Sendable {
     private var writes: [Write] = []
 
     /// Creates a log that begins with the next checkpoint, or at once if the store has no objects.
-    package init(epoch: UInt64, isStoreEmpty: Bool) {
+    public init(epoch: UInt64, isStoreEmpty: Bool) {
         self.epoch = epoch
         guard isStoreEmpty else { return }
         self.header = Header(beginsEmpty: true)
@@ -83,7 +83,7 @@ package struct TreeLog: Sendable {
     /// Resumes the stored log. Returns nil if there is none, or if an entry is missing.
     ///
     /// `value` looks up a key. `records` returns the records from `start` on whose keys begin with `prefix`.
-    package init?(
+    public init?(
         recovering trees: inout RecoveredTrees, value: (ByteBuffer) -> ByteBuffer?,
         records: (_ prefix: ByteBuffer, _ start: ByteBuffer) -> Records
     ) {
@@ -109,15 +109,15 @@ package struct TreeLog: Sendable {
     }
 
     /// Whether changes are being logged.
-    package var isOn: Bool { self.header != nil || self.pending != nil }
+    public var isOn: Bool { self.header != nil || self.pending != nil }
 
     /// The key of the next entry. If damage hides whether it exists, the end of the log may be missing.
-    package var nextKey: ByteBuffer { self.key(self.end) }
+    public var nextKey: ByteBuffer { self.key(self.end) }
 
     // MARK: - Changes
 
     /// Logs the change that `request` made to an object in the current commit, if any.
-    package mutating func follow(_ request: StorageRequest, _ outcome: StorageOutcome) {
+    public mutating func follow(_ request: StorageRequest, _ outcome: StorageOutcome) {
         switch outcome {
         case .updated(_, _, _, let change?), .merged(_, _, let change?):
             switch request {
@@ -134,7 +134,7 @@ package struct TreeLog: Sendable {
     }
 
     /// Logs the removal of the record `stored`.
-    package mutating func noteRemoval(of name: ObjectName, _ stored: StoredRecord) {
+    public mutating func noteRemoval(of name: ObjectName, _ stored: StoredRecord) {
         guard self.isOn else { return }
         var writer = ByteWriter(taking: &self.entry)
         TreeChange.encode(removalOf: stored, name: name, into: &writer)
@@ -142,7 +142,7 @@ package struct TreeLog: Sendable {
     }
 
     /// Passes `body` the writes that belong to the current commit.
-    package mutating func takeWrites(_ body: (_ key: ByteBuffer, _ value: ByteBuffer?) -> Void) {
+    public mutating func takeWrites(_ body: (_ key: ByteBuffer, _ value: ByteBuffer?) -> Void) {
         if !self.writes.isEmpty {
             for (key, value) in self.writes { body(key, value) }
             self.writes = []
@@ -156,7 +156,7 @@ package struct TreeLog: Sendable {
     // MARK: - Checkpoints
 
     /// Performs a request, except that the caller stores the documents of a `commit`.
-    package mutating func perform(_ request: CheckpointRequest) -> StorageOutcome {
+    public mutating func perform(_ request: CheckpointRequest) -> StorageOutcome {
         switch request {
         case .begin:
             if self.entry.readableBytes > 0 {

@@ -1,11 +1,11 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// A request to a read-only view of the store, from which a backup is copied (docs/internals/backups.md).
 ///
 /// A view contains every write that was answered before it was opened, and never changes. It does not survive a
 /// restart.
-package enum ViewRequest: Sendable {
+public enum ViewRequest: Sendable {
     /// Opens the view. Reply: `open`, or `closed` if the store cannot be read.
     case open
     /// Closes the view if it is open. Reply: `closed`.
@@ -24,47 +24,47 @@ package enum ViewRequest: Sendable {
 }
 
 /// The objects or hints that a listing of a view asks for.
-package struct ViewRange: Sendable {
+public struct ViewRange: Sendable {
     /// The node whose hints are listed; nil for objects.
-    package var target: NodeID?
+    public var target: NodeID?
     /// The lowest token.
-    package var first: Token
+    public var first: Token
     /// The highest token.
-    package var last: Token
+    public var last: Token
     /// Only names that come later in storage order are listed.
-    package var after: ObjectName?
+    public var after: ObjectName?
     /// Whether the entries have their records, and not only their digests.
-    package var wantsRecords = false
+    public var wantsRecords = false
     /// The maximum number of entries.
-    package var countMax = 256
+    public var countMax = 256
     /// The page ends after this many bytes of names and records.
-    package var bytesMax = 1 << 20
+    public var bytesMax = 1 << 20
 
     /// The digests of the objects from `first` to `last`.
-    package init(first: Token, last: Token, after: ObjectName? = nil) {
+    public init(first: Token, last: Token, after: ObjectName? = nil) {
         self.first = first
         self.last = last
         self.after = after
     }
 
     /// Whether the range includes `name`.
-    package func contains(_ name: ObjectName) -> Bool {
+    public func contains(_ name: ObjectName) -> Bool {
         name.token >= self.first && name.token <= self.last && self.after.map { $0 < name } ?? true
     }
 }
 
 /// Objects or hints of a view.
-package struct ViewPage: Sendable {
+public struct ViewPage: Sendable {
     /// The objects or hints. In a listing, every entry has a digest, because corrupt records are left out.
-    package private(set) var entries: [ListedObject] = []
+    public private(set) var entries: [ListedObject] = []
     /// The total size of the entries' names and records.
-    package private(set) var bytes = 0
+    public private(set) var bytes = 0
     /// Whether this is the last page.
-    package var isComplete = true
+    public var isComplete = true
     /// The names whose records are corrupt.
-    package private(set) var corruptNames: [ObjectName] = []
+    public private(set) var corruptNames: [ObjectName] = []
     /// Whether a part of the store cannot be read. Records may then be missing, or be older than they should be.
-    package var hasLostBlocks = false
+    public var hasLostBlocks = false
     /// The bytes of all records that were read, even if only their digests were wanted.
     private var scannedBytes = 0
 
@@ -72,19 +72,19 @@ package struct ViewPage: Sendable {
     private static let scanFactor = 16
 
     /// An empty page.
-    package init() {}
+    public init() {}
 
     /// Whether a record may be missing because it could not be read.
-    package var isDamaged: Bool { self.hasLostBlocks || !self.corruptNames.isEmpty }
+    public var isDamaged: Bool { self.hasLostBlocks || !self.corruptNames.isEmpty }
 
     /// Whether another entry may be added. The first one always may.
-    package func hasRoom(countMax: Int, bytesMax: Int) -> Bool {
+    public func hasRoom(countMax: Int, bytesMax: Int) -> Bool {
         if self.entries.isEmpty { return true }
         return self.entries.count < countMax && self.bytes < bytesMax && self.scannedBytes / Self.scanFactor < bytesMax
     }
 
     /// Adds a record that a listing has found.
-    package mutating func addListed(_ name: ObjectName, _ stored: StoredRecord, wantsRecord: Bool) {
+    public mutating func addListed(_ name: ObjectName, _ stored: StoredRecord, wantsRecord: Bool) {
         switch stored {
         case .absent: break
         case .corrupt: self.corruptNames.append(name)
@@ -95,7 +95,7 @@ package struct ViewPage: Sendable {
     }
 
     /// Adds the result of a lookup.
-    package mutating func addRead(_ name: ObjectName, _ stored: StoredRecord) {
+    public mutating func addRead(_ name: ObjectName, _ stored: StoredRecord) {
         self.addListed(name, stored, wantsRecord: true)
         if case .present = stored { return }
         self.add(ListedObject(name: name, digest: nil))
@@ -108,24 +108,24 @@ package struct ViewPage: Sendable {
 }
 
 /// The partitions in which a view has objects, or hints for one node.
-package struct ViewPartitions: Sendable {
+public struct ViewPartitions: Sendable {
     /// The node that the hints are for; nil for objects, and if there are no further hints.
-    package var target: NodeID?
+    public var target: NodeID?
     /// The partition indexes, in ascending order.
-    package private(set) var indexes: [UInt32] = []
+    public private(set) var indexes: [UInt32] = []
     /// Whether a partition may be missing because a part of the store could not be read.
-    package var hasLostBlocks = false
+    public var hasLostBlocks = false
     private let shift: UInt64
 
     /// Creates an empty set. `partitionCount` must be a power of two.
-    package init(partitionCount: Int) {
+    public init(partitionCount: Int) {
         precondition(partitionCount > 1 && partitionCount.nonzeroBitCount == 1, "\(partitionCount) partitions")
         self.shift = UInt64(64 - partitionCount.trailingZeroBitCount)
     }
 
     /// Adds the partition of `token`; tokens must ascend. Returns the first token of the next partition, if there is one.
     @discardableResult
-    package mutating func add(_ token: Token) -> Token? {
+    public mutating func add(_ token: Token) -> Token? {
         let index = token.rawValue >> self.shift
         if self.indexes.last != UInt32(index) { self.indexes.append(UInt32(index)) }
         let next = (index + 1) << self.shift
@@ -134,7 +134,7 @@ package struct ViewPartitions: Sendable {
 }
 
 /// The reply to a `ViewRequest`.
-package enum ViewOutcome: Sendable {
+public enum ViewOutcome: Sendable {
     /// The view is open.
     case open
     /// The view does not exist, or cannot be read.
@@ -147,7 +147,7 @@ package enum ViewOutcome: Sendable {
     case transactions([(key: ByteBuffer, value: ByteBuffer)], isComplete: Bool)
 
     /// Whether a part of the store could not be read.
-    package var hasLostBlocks: Bool {
+    public var hasLostBlocks: Bool {
         switch self {
         case .open, .closed, .transactions: false
         case .page(let page): page.hasLostBlocks
@@ -156,7 +156,7 @@ package enum ViewOutcome: Sendable {
     }
 
     /// The total size of the records in this reply.
-    package var bytes: Int {
+    public var bytes: Int {
         switch self {
         case .open, .closed, .partitions: 0
         case .page(let page): page.bytes

@@ -12,9 +12,9 @@
 /// released without a commit is removed, so a failed write leaves the previous file as it was and occupies no space.
 ///
 /// All calls block. The type is not `Sendable`: a file has one owner.
-package final class AtomicFile {
+public final class AtomicFile {
     /// How the temporary file is named.
-    package enum TemporaryName {
+    public enum TemporaryName {
         /// The path with this suffix. The next attempt replaces a file that a crash has left. The caller must exclude other writers.
         case suffix(String)
         /// `PATH.NUMBER.part` with a random number, for directories in which other programs write as well.
@@ -22,7 +22,7 @@ package final class AtomicFile {
     }
 
     /// How `commit` makes the new name durable.
-    package enum DirectorySync {
+    public enum DirectorySync {
         /// With `Directories.sync`.
         case required
         /// With `Directories.syncIfSupported`.
@@ -32,7 +32,7 @@ package final class AtomicFile {
     }
 
     /// The temporary file, open for reading and writing. It stays open after the commit, until this object is released.
-    package let descriptor: Int32
+    public let descriptor: Int32
     private let path: String
     private let temporaryPath: String
     /// The inode of the temporary file, which shows whether another file has since taken its name.
@@ -41,7 +41,7 @@ package final class AtomicFile {
     private var pace = SyncPace()
 
     /// Creates the temporary file for `path`. It has the permissions `mode`, less the umask, from the moment it exists.
-    package init(_ path: String, mode: UInt32, temporaryName: TemporaryName = .suffix(".new")) throws(FileError) {
+    public init(_ path: String, mode: UInt32, temporaryName: TemporaryName = .suffix(".new")) throws(FileError) {
         let temporaryPath: String
         switch temporaryName {
         case .suffix(let suffix):
@@ -73,7 +73,7 @@ package final class AtomicFile {
     }
 
     /// Creates or replaces the file `path` in one call.
-    package static func write(
+    public static func write(
         _ bytes: [UInt8], to path: String, mode: UInt32, temporaryName: TemporaryName = .suffix(".new"),
         directorySync: DirectorySync = .required
     ) throws(FileError) {
@@ -83,7 +83,7 @@ package final class AtomicFile {
     }
 
     /// Replaces the contents of an existing file, and keeps its permissions.
-    package static func replace(_ path: String, with bytes: [UInt8]) throws(FileError) {
+    public static func replace(_ path: String, with bytes: [UInt8]) throws(FileError) {
         var status = stat()
         guard stat(path, &status) == 0 else { throw FileError("write", path) }
         let file = try AtomicFile(path, mode: 0o600, temporaryName: .random)
@@ -94,7 +94,7 @@ package final class AtomicFile {
     }
 
     /// Appends all of `bytes`. After a failure the file is discarded, because a part of the bytes may be missing.
-    package func append(_ bytes: some Collection<UInt8>) throws(FileError) {
+    public func append(_ bytes: some Collection<UInt8>) throws(FileError) {
         try self.checkPending()
         var rest = bytes[...]
         do throws(FileError) {
@@ -116,7 +116,7 @@ package final class AtomicFile {
     ///   - finalPath: another name in the same directory, for a file whose name depends on its contents.
     ///   - overwrite: whether to replace an existing file. Otherwise the commit fails with `EEXIST`.
     ///   - directorySync: how to make the new name durable.
-    package func commit(
+    public func commit(
         as finalPath: String? = nil, overwrite: Bool = true, directorySync: DirectorySync = .required
     ) throws(FileError) {
         let path = finalPath ?? self.path
@@ -130,7 +130,7 @@ package final class AtomicFile {
     }
 
     /// Removes the temporary file. It has no effect after a commit.
-    package func discard() {
+    public func discard() {
         if self.isPending, self.ownsTemporaryPath { unlink(self.temporaryPath) }
         self.isPending = false
     }

@@ -7,9 +7,9 @@
 #endif
 
 /// Syncs directories. A new or renamed file survives a power failure only after its directory has been synced.
-package enum Directories {
+public enum Directories {
     /// The directory that contains `path`.
-    package static func parent(of path: String) -> String {
+    public static func parent(of path: String) -> String {
         // Search the bytes, because a slash followed by a combining mark is a single `Character`.
         let bytes = path.utf8
         guard let slash = bytes.lastIndex(of: UInt8(ascii: "/")) else { return "." }
@@ -17,7 +17,7 @@ package enum Directories {
     }
 
     /// Syncs a directory, or fails. Use it for the files that a node depends on.
-    package static func sync(_ path: String) throws(FileError) {
+    public static func sync(_ path: String) throws(FileError) {
         let descriptor = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw FileError("open", path) }
         defer { close(descriptor) }
@@ -25,7 +25,7 @@ package enum Directories {
     }
 
     /// Syncs a directory as far as its file system allows. Use it for the output of a command, which may go to any file system.
-    package static func syncIfSupported(_ path: String) throws(FileError) {
+    public static func syncIfSupported(_ path: String) throws(FileError) {
         do { try self.sync(path) } catch {
             switch error.code {
             // A directory without read permission cannot be opened for fsync. On Linux, `sync` waits for the writes

@@ -7,10 +7,10 @@
 #endif
 
 /// Reads and writes through a file descriptor. The calls block.
-package enum FileBytes {
+public enum FileBytes {
     /// Reads to the end of the file, but at most `bytesMax + 1` bytes, so that the caller can detect a file that is too
     /// long. Returns nil on an error, with `errno` set.
-    package static func read(_ descriptor: Int32, bytesMax: Int) -> [UInt8]? {
+    public static func read(_ descriptor: Int32, bytesMax: Int) -> [UInt8]? {
         var bytes: [UInt8] = []
         var chunk = [UInt8](repeating: 0, count: 64 << 10)
         while bytes.count <= bytesMax {
@@ -27,7 +27,7 @@ package enum FileBytes {
     }
 
     /// Writes all of `bytes` at the descriptor's position. `path` is for the error message.
-    package static func write(_ bytes: some Collection<UInt8>, to descriptor: Int32, path: String) throws(FileError) {
+    public static func write(_ bytes: some Collection<UInt8>, to descriptor: Int32, path: String) throws(FileError) {
         func write(_ buffer: UnsafeBufferPointer<UInt8>) -> FileError? {
             var rest = UnsafeRawBufferPointer(buffer)
             while !rest.isEmpty {

@@ -7,16 +7,16 @@
 #endif
 
 /// A file operation that failed. It prints as `cannot create /data/identity.json: No space left on device`.
-package struct FileError: Error, CustomStringConvertible {
+public struct FileError: Error, CustomStringConvertible {
     /// What was attempted, as a verb.
-    package let action: String
-    package let path: String
+    public let action: String
+    public let path: String
     /// The value of `errno`.
-    package let code: Int32
-    package let reason: String
+    public let code: Int32
+    public let reason: String
 
     /// The failure of the last system call. Create it before any other call can change `errno`.
-    package init(_ action: String, _ path: String, code: Int32? = nil) {
+    public init(_ action: String, _ path: String, code: Int32? = nil) {
         let code = code ?? errno
         self.action = action
         self.path = PinnedDirectory.realPaths(in: path)
@@ -25,12 +25,12 @@ package struct FileError: Error, CustomStringConvertible {
     }
 
     /// A failure that Gyre detected itself, as opposed to a failed system call.
-    package init(_ action: String, _ path: String, because reason: String) {
+    public init(_ action: String, _ path: String, because reason: String) {
         self.action = action
         self.path = PinnedDirectory.realPaths(in: path)
         self.code = EINVAL
         self.reason = PinnedDirectory.realPaths(in: reason)
     }
 
-    package var description: String { "cannot \(self.action) \(self.path): \(self.reason)" }
+    public var description: String { "cannot \(self.action) \(self.path): \(self.reason)" }
 }

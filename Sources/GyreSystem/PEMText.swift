@@ -2,16 +2,16 @@
 ///
 /// Those parsers refuse or silently skip some blocks as people save them, for example with lines of another length,
 /// with indentation, or after a byte order mark.
-package struct PEMText {
+public struct PEMText {
     /// The maximum file size. A CA file may be a whole system bundle, which has about 200 KiB.
-    package static let fileBytesMax = 4 << 20
+    public static let fileBytesMax = 4 << 20
     private static let lineBytes = 64
 
     /// The blocks, and any text between them.
-    package let text: String
+    public let text: String
 
     /// Lays out the contents of a file.
-    package init(_ file: [UInt8]) {
+    public init(_ file: [UInt8]) {
         // The blocks are ASCII, so no other byte matters, whatever the encoding of the file.
         let ascii = file.filter { (1...127).contains($0) }
         var text: [UInt8] = []
@@ -36,7 +36,7 @@ package struct PEMText {
     }
 
     /// Whether a label or a header shows that a private key in the file needs a passphrase.
-    package var hasEncryptedKey: Bool {
+    public var hasEncryptedKey: Bool {
         self.text.contains("-----BEGIN ENCRYPTED ") || self.text.contains("Proc-Type: 4,ENCRYPTED")
     }
 }

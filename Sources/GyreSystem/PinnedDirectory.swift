@@ -10,12 +10,12 @@
 /// after a disk has been mounted in its place. This also holds for libraries that accept only paths.
 ///
 /// Whoever keeps `path` must keep this object too, because the descriptor's number is reused after it is released.
-package final class PinnedDirectory: Sendable {
-    package let path: String
+public final class PinnedDirectory: Sendable {
+    public let path: String
     private let descriptor: Int32
     private let originalPath: String
 
-    package init(_ originalPath: String) throws(FileError) {
+    public init(_ originalPath: String) throws(FileError) {
         let descriptor = open(originalPath, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard descriptor >= 0 else { throw FileError("open", originalPath) }
         self.descriptor = descriptor
@@ -29,10 +29,10 @@ package final class PinnedDirectory: Sendable {
     deinit { close(self.descriptor) }
 
     /// Whether the path by which the directory was opened now leads to another directory, or to none.
-    package var isDisplaced: Bool { !self.isReached(by: self.originalPath) }
+    public var isDisplaced: Bool { !self.isReached(by: self.originalPath) }
 
     /// Replaces the paths of pinned directories in a message by their real paths.
-    package static func realPaths(in text: String) -> String {
+    public static func realPaths(in text: String) -> String {
         text.replacing(#//proc/self/fd/\d+/#) { match -> String in
             guard let path = realpath(String(match.output), nil) else { return String(match.output) }
             defer { free(path) }

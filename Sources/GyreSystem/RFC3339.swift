@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 
 #if canImport(FoundationEssentials)
     import FoundationEssentials
@@ -7,9 +7,9 @@ package import GyreBase
 #endif
 
 /// Formats and parses timestamps such as `2026-12-21T15:30:00.123Z` (RFC 3339).
-package enum RFC3339 {
+public enum RFC3339 {
     /// The smallest unit that is written. The remainder is truncated.
-    package enum Precision {
+    public enum Precision {
         case seconds
         case milliseconds
     }
@@ -21,7 +21,7 @@ package enum RFC3339 {
     private static let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
 
     /// Formats a time in UTC. A year after 9999 has more than four digits.
-    package static func format(_ time: WallTime, precision: Precision = .seconds) -> String {
+    public static func format(_ time: WallTime, precision: Precision = .seconds) -> String {
         // A `Date` is a floating-point number. The added quarter keeps it from falling into the previous millisecond.
         let date = Date(timeIntervalSince1970: (Double(time.milliseconds) + 0.25) / 1_000)
         return (precision == .seconds ? self.style : self.styleWithMilliseconds).format(date)
@@ -31,7 +31,7 @@ package enum RFC3339 {
     ///
     /// It also accepts what databases and spreadsheets write: a space instead of `T`, and offsets such as `+01` and `+0100`. Fractions of
     /// a millisecond are truncated.
-    package static func parse(_ text: String) -> WallTime? {
+    public static func parse(_ text: String) -> WallTime? {
         guard text.utf8.count <= self.bytesMax else { return nil }
         var rest = text.uppercased().utf8.map { $0 == UInt8(ascii: " ") ? UInt8(ascii: "T") : $0 }[...]
         let local = String(decoding: rest.prefix(self.localBytes), as: UTF8.self) + "Z"

@@ -10,17 +10,17 @@
 ///
 /// One sync of hundreds of MiB at the end would delay every other sync on the same disk, such as the commits of a node, until
 /// it has completed.
-package struct SyncPace {
+public struct SyncPace {
     private static let stepBytes = 8 << 20
 
     /// How many bytes may be written before the next sync; never 0.
-    package private(set) var roomBytes = Self.stepBytes
+    public private(set) var roomBytes = Self.stepBytes
 
-    package init() {}
+    public init() {}
 
     /// Records a write of at most `roomBytes`, and syncs the file if no room is left. After a failure the caller must
     /// discard the file, because a later sync may report success for pages that were dropped.
-    package mutating func noteWritten(_ bytes: Int, to descriptor: Int32, path: String) throws(FileError) {
+    public mutating func noteWritten(_ bytes: Int, to descriptor: Int32, path: String) throws(FileError) {
         precondition(bytes <= self.roomBytes, "more was written than there was room for")
         self.roomBytes -= bytes
         guard self.roomBytes == 0 else { return }

@@ -13,14 +13,14 @@
 #endif
 
 /// Reads small text files, such as settings and passwords.
-package enum TextFile {
+public enum TextFile {
     /// Why a file cannot be used. The message names the file, and never repeats its contents.
-    package enum Failure: Error, CustomStringConvertible {
+    public enum Failure: Error, CustomStringConvertible {
         case unreadable(FileError)
         case tooLarge(path: String, bytesMax: Int)
         case notText(path: String)
 
-        package var description: String {
+        public var description: String {
             switch self {
             case .unreadable(let error): error.description
             case .tooLarge(let path, let bytesMax): "\(path) is larger than the limit of \(bytesMax) bytes"
@@ -32,7 +32,7 @@ package enum TextFile {
     /// Returns the text of a file, or of standard input for `-`, without a byte order mark. Line endings are unchanged.
     ///
     /// The text is UTF-8. A regular file may also be UTF-16 with a byte order mark, which PowerShell writes.
-    package static func read(_ path: String, bytesMax: Int) throws(Failure) -> String {
+    public static func read(_ path: String, bytesMax: Int) throws(Failure) -> String {
         let descriptor = path == "-" ? dup(STDIN_FILENO) : open(path, O_RDONLY | O_CLOEXEC)
         guard descriptor >= 0 else { throw .unreadable(FileError("open", path)) }
         defer { close(descriptor) }

@@ -16,7 +16,7 @@ extension Collection {
     }
 
     /// The earliest member expiry after `now`, in milliseconds since 1970, or nil if there is none.
-    package func nextExpiry(after now: UInt64) -> UInt64? {
+    public func nextExpiry(after now: UInt64) -> UInt64? {
         guard self.hasExpiringMembers else { return nil }
         var next: UInt64?
         self.members.forEach(0..<self.count(at: 0)) { member in
@@ -32,7 +32,7 @@ extension VersionMetadata {
     var fieldsEnd: UInt64? { self.control(.fieldsEnd).flatMap { $0.getInteger(at: $0.readerIndex) } }
 
     /// Whether the value is a hash in which all fields expire.
-    package var hasFieldsEnd: Bool { self.has(.fieldsEnd) }
+    public var hasFieldsEnd: Bool { self.has(.fieldsEnd) }
 
     /// A copy whose only control field is `fieldsEnd`.
     var keepingFieldsEnd: VersionMetadata {
@@ -40,7 +40,7 @@ extension VersionMetadata {
     }
 
     /// A copy for a put of `members`. If all of them expire, it lets the owners enter the hash in their expiry index.
-    package func noting(fieldsOf members: Collection) -> VersionMetadata {
+    public func noting(fieldsOf members: Collection) -> VersionMetadata {
         guard let end = members.fieldsEnd else { return self }
         return self.replacing([.fieldsEnd], by: [(.fieldsEnd, ByteBuffer(integer: end))])
     }

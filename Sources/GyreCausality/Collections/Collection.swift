@@ -1,5 +1,5 @@
 import GyreBase
-package import NIOCore
+public import NIOCore
 
 /// A set, hash, sorted set, list or stream, whose members merge individually.
 ///
@@ -7,8 +7,8 @@ package import NIOCore
 /// member if both sides have it, or if one side has it and the other has not seen its write. A side that has seen the
 /// write but lacks the member must have removed it. An addition therefore wins over a concurrent removal. The join is
 /// commutative, associative and idempotent.
-package struct Collection: Equatable, Sendable {
-    package enum Kind: UInt8, CaseIterable, Sendable {
+public struct Collection: Equatable, Sendable {
+    public enum Kind: UInt8, CaseIterable, Sendable {
         case set = 1
         /// Fields with values.
         case hash = 2
@@ -21,9 +21,9 @@ package struct Collection: Equatable, Sendable {
     }
 
     /// The approximate size limit that commands enforce. A join may exceed it.
-    package static let bytesMax = 32 << 20
+    public static let bytesMax = 32 << 20
 
-    package let kind: Kind
+    public let kind: Kind
     /// The members, sorted by key. Changes to the `unsettled` keys are not applied here yet.
     private var tree = RankedTree<Member>()
     /// The writes that this collection has seen. Their members are either present or were removed.
@@ -32,9 +32,9 @@ package struct Collection: Equatable, Sendable {
     /// same nodes, which may be in a sibling that this collection has not seen.
     private(set) var dots: [Dot] = []
     /// The number of changes since the collection was read.
-    package private(set) var changeCount = 0
+    public private(set) var changeCount = 0
     /// The number of members put since the collection was read.
-    package private(set) var putCount = 0
+    public private(set) var putCount = 0
     /// The members put or removed (nil) since the collection was read from a journal. The dictionary is nil if the
     /// collection must be written whole.
     private(set) var changes: [ByteBuffer: Member?]?
@@ -44,9 +44,9 @@ package struct Collection: Equatable, Sendable {
     /// Whether a change in `unsettled` adds or removes a member, which makes the ranks in `tree` stale.
     private var isShifted = false
     /// The number of members, including expired ones.
-    package private(set) var size = 0
+    public private(set) var size = 0
     /// The approximate encoded size.
-    package private(set) var bytes = 0
+    public private(set) var bytes = 0
     /// The number of members that have an expiry.
     private var ending = 0
     /// No member expires later than this. Removing a member or shortening its TTL does not lower it.
@@ -60,9 +60,9 @@ package struct Collection: Equatable, Sendable {
     /// Whether any member is a counter, or has been a counter since the collection was read.
     private var hadNumber = false
     /// The totals over the segments of a long list.
-    package private(set) var sums = SegmentSums()
+    public private(set) var sums = SegmentSums()
 
-    package init(_ kind: Kind) { self.kind = kind }
+    public init(_ kind: Kind) { self.kind = kind }
 
     init(_ kind: Kind, members: [Member], seen: VersionVector, dots: [Dot]) {
         self.init(kind, tree: RankedTree(members), seen: seen, dots: dots)
@@ -79,7 +79,7 @@ package struct Collection: Equatable, Sendable {
         self.replaceTree(with: tree)
     }
 
-    package static func == (a: Collection, b: Collection) -> Bool {
+    public static func == (a: Collection, b: Collection) -> Bool {
         a.kind == b.kind && a.seen == b.seen && a.dots == b.dots
             && a.everyMember.elementsEqual(b.everyMember) {
                 ($0.key, $0.content, $0.end, $0.origin) == ($1.key, $1.content, $1.end, $1.origin)
@@ -94,10 +94,10 @@ package struct Collection: Equatable, Sendable {
 
     // MARK: - Reading
 
-    package var isEmpty: Bool { self.size == 0 }
+    public var isEmpty: Bool { self.size == 0 }
 
     /// Whether the collection may contain an incremented member, or the `HiddenNumbers` of a removed member.
-    package var hasNumbers: Bool { self.hadNumber || self.hasHidden }
+    public var hasNumbers: Bool { self.hadNumber || self.hasHidden }
 
     /// Sorted by key.
     var members: RankedTree<Member> { self.unsettled.isEmpty ? self.tree : self.settled.tree }
@@ -109,7 +109,7 @@ package struct Collection: Equatable, Sendable {
     }
 
     /// Applies pending changes to the trees, so that lookups by rank and by score are fast again.
-    package mutating func settle() {
+    public mutating func settle() {
         if self.isShifted || self.ranks != nil { self.settleAll() }
         // Without the index, alternating writes and reads would sort all members each time.
         if self.kind == .sorted, self.ranks == nil, self.changeCount > 0 { self.ranks = Ranking(self.members) }
@@ -122,12 +122,12 @@ package struct Collection: Equatable, Sendable {
 
     /// Calls `body` for each member that is live at `now` (milliseconds since 1970), in key order, until it returns
     /// false.
-    package func forEach(at now: UInt64, _ body: (_ key: ByteBuffer, _ value: ByteBuffer) -> Bool) {
+    public func forEach(at now: UInt64, _ body: (_ key: ByteBuffer, _ value: ByteBuffer) -> Bool) {
         self.members.forEach(0..<self.size) { !$0.isLive(at: now) || body($0.key, $0.value) }
     }
 
     /// The number of members that are live at `now`.
-    package func count(at now: UInt64) -> Int {
+    public func count(at now: UInt64) -> Int {
         guard self.ending > 0, now > 0 else { return self.size }
         var count = 0
         self.members.forEach(0..<self.size) { member in
@@ -138,7 +138,7 @@ package struct Collection: Equatable, Sendable {
     }
 
     /// Whether no member is live at `now`.
-    package func isEmpty(at now: UInt64) -> Bool {
+    public func isEmpty(at now: UInt64) -> Bool {
         guard self.ending == self.size else { return false }
         var isEmpty = true
         self.forEach(at: now) { _, _ in
@@ -149,7 +149,7 @@ package struct Collection: Equatable, Sendable {
     }
 
     /// The member at a rank in key order. Expired members count toward the rank.
-    package subscript(place: Int) -> (key: ByteBuffer, value: ByteBuffer) {
+    public subscript(place: Int) -> (key: ByteBuffer, value: ByteBuffer) {
         let member = self.member(at: place)
         return (member.key, member.value)
     }
@@ -161,15 +161,15 @@ package struct Collection: Equatable, Sendable {
     }
 
     /// The rank of `key`, or the rank at which it would be inserted.
-    package func place(of key: ByteBuffer) -> Int {
+    public func place(of key: ByteBuffer) -> Int {
         (self.isShifted ? self.members : self.tree).rank(near: key.outline) { Self.order($0, key) < 0 }
     }
 
     /// The members of a sorted set, ordered by score.
-    package var ranking: Ranking { self.settled.ranks ?? Ranking(self.members) }
+    public var ranking: Ranking { self.settled.ranks ?? Ranking(self.members) }
 
     /// Returns the members in hash order. The index is maintained from now on.
-    package mutating func hashOrder() -> Ranking {
+    public mutating func hashOrder() -> Ranking {
         self.settleAll()
         let order = self.hashes ?? Ranking(self.tree, byHash: true)
         self.hashes = order
@@ -177,28 +177,28 @@ package struct Collection: Equatable, Sendable {
     }
 
     /// The approximate memory that the trees use per member, in bytes.
-    package var memberFootprint: Int { 140 + (self.kind == .sorted ? 60 : 0) + (self.hashes == nil ? 0 : 60) }
+    public var memberFootprint: Int { 140 + (self.kind == .sorted ? 60 : 0) + (self.hashes == nil ? 0 : 60) }
 
     /// The value of a member; nil if it is not there.
-    package func value(of key: ByteBuffer, at now: UInt64) -> ByteBuffer? {
+    public func value(of key: ByteBuffer, at now: UInt64) -> ByteBuffer? {
         self.member(key).flatMap { $0.isLive(at: now) ? $0.value : nil }
     }
 
     /// Whether the member is stored as a counter, which is the case once it has been incremented.
-    package func isNumber(_ key: ByteBuffer) -> Bool {
+    public func isNumber(_ key: ByteBuffer) -> Bool {
         if case .count = self.member(key)?.content { true } else { false }
     }
 
     /// The expiry of a member, or nil if it has none or does not exist.
-    package func end(of key: ByteBuffer) -> UInt64? { self.member(key)?.end }
+    public func end(of key: ByteBuffer) -> UInt64? { self.member(key)?.end }
 
     /// The concurrent values of a member, with the visible one last. The dot is nil for the write in progress.
-    package func writes(of key: ByteBuffer) -> [(value: ByteBuffer, dot: Dot?)] {
+    public func writes(of key: ByteBuffer) -> [(value: ByteBuffer, dot: Dot?)] {
         self.member(key).map { (($0.rivals ?? []) + [$0]).map { ($0.value, $0.origin?.dot) } } ?? []
     }
 
     /// Calls `body` with the key at each of these ranks, and the dot of the write whose value is visible.
-    package func forEachWriter(_ places: Range<Int>, _ body: (_ key: ByteBuffer, Dot?) -> Void) {
+    public func forEachWriter(_ places: Range<Int>, _ body: (_ key: ByteBuffer, Dot?) -> Void) {
         self.members.forEach(places) { member in
             body(member.key, member.origin?.dot)
             return true
@@ -226,20 +226,20 @@ package struct Collection: Equatable, Sendable {
 
     /// Sets a member, replacing all of its concurrent values. Returns true if no such member was live at `now`.
     @discardableResult
-    package mutating func put(
+    public mutating func put(
         _ key: ByteBuffer, _ value: ByteBuffer = ByteBuffer(), until end: UInt64? = nil, at now: UInt64 = 0
     ) -> Bool {
         self.change(key, to: Member(key: key, content: .bytes(value), end: end))?.isLive(at: now) != true
     }
 
     /// Replaces the value of the member at a rank.
-    package mutating func replace(at place: Int, with value: ByteBuffer) {
+    public mutating func replace(at place: Int, with value: ByteBuffer) {
         let old = self.member(at: place)
         _ = self.change(old.key, from: old, to: Member(key: old.key, content: .bytes(value)))
     }
 
     /// Increments a member and keeps its expiry. The caller must have checked its current value.
-    package mutating func add(_ change: Int64, to key: ByteBuffer, at now: UInt64) {
+    public mutating func add(_ change: Int64, to key: ByteBuffer, at now: UInt64) {
         var member = Member(key: key, content: .count(Counter(), adding: change))
         if let old = self.member(key), old.isLive(at: now) {
             member.end = old.end
@@ -262,7 +262,7 @@ package struct Collection: Equatable, Sendable {
     }
 
     /// Sets the expiry of a member. Nil removes the expiry.
-    package mutating func expire(_ key: ByteBuffer, at end: UInt64?, now: UInt64) {
+    public mutating func expire(_ key: ByteBuffer, at end: UInt64?, now: UInt64) {
         guard let value = self.value(of: key, at: now) else { return }
         guard self.isNumber(key), let (counter, added) = self.member(key)?.sum else {
             self.put(key, value, until: end)
@@ -273,12 +273,12 @@ package struct Collection: Equatable, Sendable {
 
     /// Removes a member; false if there was none.
     @discardableResult
-    package mutating func remove(_ key: ByteBuffer, at now: UInt64) -> Bool {
+    public mutating func remove(_ key: ByteBuffer, at now: UInt64) -> Bool {
         self.change(key, to: nil)?.isLive(at: now) ?? false
     }
 
     /// Removes a member, unless one of its values comes from a write that `context` does not cover.
-    package mutating func remove(_ key: ByteBuffer, seenBy context: VersionVector) {
+    public mutating func remove(_ key: ByteBuffer, seenBy context: VersionVector) {
         guard let member = self.member(key),
             ([member] + (member.rivals ?? [])).allSatisfy({ $0.origin.map { context.covers($0.dot) } ?? true })
         else { return }
@@ -286,7 +286,7 @@ package struct Collection: Equatable, Sendable {
     }
 
     /// Removes all members.
-    package mutating func removeAll() {
+    public mutating func removeAll() {
         if !self.isEmpty { self.changeCount += 1 }
         let old = self
         self.replaceAll(with: [])
@@ -294,13 +294,13 @@ package struct Collection: Equatable, Sendable {
     }
 
     /// Whether any member has an expiry, past or future.
-    package var hasExpiringMembers: Bool { self.ending > 0 }
+    public var hasExpiringMembers: Bool { self.ending > 0 }
 
     /// Whether there are members, and each of them has an expiry.
     var hasOnlyExpiringMembers: Bool { self.ending > 0 && self.ending == self.size }
 
     /// Removes the members that have expired by `moment`.
-    package mutating func removeEnded(by moment: UInt64) {
+    public mutating func removeEnded(by moment: UInt64) {
         guard self.ending > 0 else { return }
         let old = self
         self.replaceAll(with: self.members[0..<self.size].filter { $0.isLive(at: moment) })
@@ -390,7 +390,7 @@ package struct Collection: Equatable, Sendable {
     }
 
     /// Compares two keys bytewise. The result is negative if `a` comes first.
-    package static func order(_ a: ByteBuffer, _ b: ByteBuffer) -> Int {
+    public static func order(_ a: ByteBuffer, _ b: ByteBuffer) -> Int {
         a.withUnsafeReadableBytes { a in b.withUnsafeReadableBytes { self.order(a, $0) } }
     }
 
@@ -415,7 +415,7 @@ package struct Collection: Equatable, Sendable {
     }
 
     /// Merges another collection of the same kind into this one.
-    package mutating func join(_ other: Collection) {
+    public mutating func join(_ other: Collection) {
         var (mine, theirs) = (self.everyMember[...], other.everyMember[...])
         var joined: [Member] = []
         joined.reserveCapacity(max(mine.count, theirs.count))
@@ -444,7 +444,7 @@ package struct Collection: Equatable, Sendable {
     func hasSeen(_ dot: Dot) -> Bool { self.seen.covers(dot) || self.dots.contains(dot) }
 
     /// Records that the writer of this collection has seen the writes in `context`.
-    package mutating func see(_ context: VersionVector) {
+    public mutating func see(_ context: VersionVector) {
         self.seen.merge(context)
         self.dots.removeAll { self.seen.covers($0) }
     }
@@ -454,7 +454,7 @@ package struct Collection: Equatable, Sendable {
     static let copied = Dot(node: NodeID(rawValue: 0), counter: 1)
 
     /// A copy to store under another key. All of its members count as new.
-    package var anew: Collection {
+    public var anew: Collection {
         var copy = Collection(self.kind)
         copy.replaceAll(
             with: self.members[0..<self.size].map { member in

@@ -1,10 +1,10 @@
 import GyreBase
-package import NIOCore
+public import NIOCore
 
 /// Encodes collections as the values of versions. The encoding is frozen (docs/internals/storage-format.md).
 extension Collection.Kind {
     /// The content type of a version of this kind.
-    package var contentType: StaticString {
+    public var contentType: StaticString {
         switch self {
         case .set: "application/x-gyre-set"
         case .hash: "application/x-gyre-hash"
@@ -15,7 +15,7 @@ extension Collection.Kind {
     }
 
     /// The kind of collection that `metadata` describes, or nil if it describes no collection.
-    package init?(_ metadata: VersionMetadata) {
+    public init?(_ metadata: VersionMetadata) {
         guard let kind = metadata.summary.collectionKind else { return nil }
         self = kind
     }
@@ -31,12 +31,12 @@ extension Collection.Kind {
     }
 
     /// The metadata for a put of a collection of this kind.
-    package var metadata: VersionMetadata { Self.metadata[Int(self.rawValue) - 1] }
+    public var metadata: VersionMetadata { Self.metadata[Int(self.rawValue) - 1] }
 }
 
 extension Version {
     /// Nil if the value is not a collection.
-    package var collectionKind: Collection.Kind? { Collection.Kind(self.metadata) }
+    public var collectionKind: Collection.Kind? { Collection.Kind(self.metadata) }
 }
 
 extension Collection {
@@ -47,7 +47,7 @@ extension Collection {
     private static let keyBytesMax = Version.valueBytesMax
 
     /// Decodes the collection in a version. Returns nil if the version is not a collection or cannot be decoded.
-    package init?(_ version: Version) { self.init(version, isStored: true) }
+    public init?(_ version: Version) { self.init(version, isStored: true) }
 
     /// `isStored` is false for a version that is not stored yet. The members that it adds then have no origin.
     init?(_ version: Version, isStored: Bool) {
@@ -221,7 +221,7 @@ extension Collection {
 
     /// The encoded collection, for use as the value of a version. The caller must first call `see` with the context of
     /// its read, and the collection must reflect every write that this context covers.
-    package var encoded: ByteBuffer {
+    public var encoded: ByteBuffer {
         let members = self.members
         var count = 0
         members.visit { count += 1 + ($0.pointee.rivals?.count ?? 0) }

@@ -1,18 +1,18 @@
 import GyreBase
-package import NIOCore
+public import NIOCore
 
 /// A collection, as of the last journal entry that was read. The first entry of a journal contains the whole
 /// collection, and each later entry contains the changes of one write.
-package struct CollectionJournal: Sendable {
+public struct CollectionJournal: Sendable {
     /// Extra journal length that is always allowed, so that a short journal is not rewritten constantly.
     private static let slackBytes = 16 << 10
 
-    package private(set) var all: Collection
-    package private(set) var mark: JournalMark
+    public private(set) var all: Collection
+    public private(set) var mark: JournalMark
     /// The approximate size of the collection when the journal began.
     private let firstBytes: Int
     /// Whether the journal drops its oldest entries instead of being rewritten.
-    package private(set) var isLarge: Bool
+    public private(set) var isLarge: Bool
     /// The mark before the oldest entry that is stored.
     private(set) var start: JournalMark
     /// The entries from `start` to `mark`. Empty for a list, because a list never becomes large.
@@ -21,10 +21,10 @@ package struct CollectionJournal: Sendable {
     private(set) var trimmedAt = 0
 
     /// The total size of the stored entries, in bytes.
-    package var bytes: Int { self.mark.length - self.start.length }
+    public var bytes: Int { self.mark.length - self.start.length }
 
     /// Decodes a whole journal. Returns nil if the version is not the journal of a collection.
-    package init?(_ version: Version) {
+    public init?(_ version: Version) {
         var reader = ByteReader(version.value)
         guard let mark = version.journal, let all = Collection(version),
             let first = try? JournalEntry(decoding: &reader)
@@ -40,7 +40,7 @@ package struct CollectionJournal: Sendable {
 
     /// Advances to the end of `version`, which must be a tail that continues this journal, or any whole journal.
     /// Returns nil otherwise.
-    package consuming func following(_ version: Version) -> CollectionJournal? {
+    public consuming func following(_ version: Version) -> CollectionJournal? {
         guard let mark = version.journal, let entries = version.entries(after: self.mark) else {
             return CollectionJournal(version)
         }
@@ -63,20 +63,20 @@ package struct CollectionJournal: Sendable {
     }
 
     /// Whether this journal is large, and `tail` has all entries after `mark`. Checksums are not compared.
-    package func isContinued(by tail: Version) -> Bool {
+    public func isContinued(by tail: Version) -> Bool {
         guard self.isLarge else { return false }
         let bytes = tail.bytes(after: self.mark)
         return bytes == 0 ? tail.journal == self.mark : bytes <= tail.value.readableBytes
     }
 
     /// Builds and maintains the hash index, which makes paged scans fast.
-    package mutating func keepHashOrder() { _ = self.all.hashOrder() }
+    public mutating func keepHashOrder() { _ = self.all.hashOrder() }
 
     /// The journal entry that turns this collection into `changed`, or nil if the collection must be written whole.
     ///
     /// A rewrite is due when most of the journal is obsolete or was appended after the first entry. Its amortized cost
     /// per change is then constant.
-    package func entry(for changed: Collection, listsHidden: Bool = false) -> (
+    public func entry(for changed: Collection, listsHidden: Bool = false) -> (
         value: ByteBuffer, metadata: VersionMetadata
     )? {
         guard !self.isLarge else { return nil }
@@ -97,7 +97,7 @@ package struct CollectionJournal: Sendable {
 extension Siblings {
     /// Converts each journal to the whole value that its last writer would have stored, without `HiddenNumbers`. This
     /// is for readers that do not support journals.
-    package func withoutJournals() -> Siblings {
+    public func withoutJournals() -> Siblings {
         let versions = self.versions.map { version in
             guard version.journal != nil else { return version }
             // An undecodable string journal stays a journal, so that its entries are not mistaken for the string.

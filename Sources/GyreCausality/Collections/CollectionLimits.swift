@@ -1,26 +1,26 @@
 /// How large the collections of a bucket may grow (docs/internals/collections.md#large-collections).
-package struct CollectionLimits: Hashable, Sendable {
+public struct CollectionLimits: Hashable, Sendable {
     /// The limits for buckets in which concurrent writes can leave siblings, all of which must fit into one frame.
-    package static let ordinary = CollectionLimits.large.withoutLarge
+    public static let ordinary = CollectionLimits.large.withoutLarge
     /// The limits in a strict bucket without linked regions.
-    package static let large = CollectionLimits(largeAboveBytes: Collection.bytesMax, bytesMax: 128 << 20)
+    public static let large = CollectionLimits(largeAboveBytes: Collection.bytesMax, bytesMax: 128 << 20)
 
     /// A collection that grows beyond this size becomes *large*: its journal is trimmed instead of being rewritten.
-    package let largeAboveBytes: Int
+    public let largeAboveBytes: Int
     /// The approximate size limit that commands enforce for a hash, set, sorted set or stream.
-    package private(set) var bytesMax: Int
+    public private(set) var bytesMax: Int
     /// Whether a collection may become large, and whether a large one may be changed.
-    package private(set) var allowsLarge = true
+    public private(set) var allowsLarge = true
 
     /// Tests and simulations choose smaller limits.
-    package init(largeAboveBytes: Int, bytesMax: Int) {
+    public init(largeAboveBytes: Int, bytesMax: Int) {
         precondition(largeAboveBytes > 0 && largeAboveBytes <= bytesMax, "collection limits are out of order")
         self.largeAboveBytes = largeAboveBytes
         self.bytesMax = bytesMax
     }
 
     /// These limits for a bucket that does not allow large collections. Such a bucket may still contain older ones.
-    package var withoutLarge: CollectionLimits {
+    public var withoutLarge: CollectionLimits {
         var limits = self
         limits.bytesMax = Collection.bytesMax
         limits.allowsLarge = false
@@ -28,21 +28,21 @@ package struct CollectionLimits: Hashable, Sendable {
     }
 
     /// The maximum size of a collection of this kind. A list can grow further by moving elements into segments.
-    package func bytesMax(of kind: Collection.Kind?) -> Int { kind == .list ? Collection.bytesMax : self.bytesMax }
+    public func bytesMax(of kind: Collection.Kind?) -> Int { kind == .list ? Collection.bytesMax : self.bytesMax }
 
     /// Consumer groups may fill a stream up to this size, so that a full stream can still be consumed.
-    package var streamBytesMax: Int { self.bytesMax + self.bytesMax / 16 }
+    public var streamBytesMax: Int { self.bytesMax + self.bytesMax / 16 }
 
     /// Whether a collection is stored as large. A large collection stays large until it is a quarter below
     /// `largeAboveBytes`, so that a size near this threshold does not cause repeated rewrites.
-    package func isLarge(_ collection: Collection, wasLarge: Bool) -> Bool {
+    public func isLarge(_ collection: Collection, wasLarge: Bool) -> Bool {
         guard collection.kind != .list else { return false }
         if wasLarge { return collection.bytes > self.largeAboveBytes - self.largeAboveBytes / 4 }
         return self.allowsLarge && collection.bytes > self.largeAboveBytes
     }
 
     /// The `JournalTrim` for a put that rewrites a whole large collection.
-    package func trim(ofWhole liveBytes: Int) -> JournalTrim {
+    public func trim(ofWhole liveBytes: Int) -> JournalTrim {
         JournalTrim(window: JournalWindow(start: .start, liveBytes: liveBytes), pieceBytes: self.pieceBytes)
     }
 

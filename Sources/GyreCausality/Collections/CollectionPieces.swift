@@ -1,12 +1,12 @@
 import GyreBase
-package import NIOCore
+public import NIOCore
 
 /// Splits the value of a put into several journal entries, without decoding its members.
 extension Collection {
     /// An upper bound on `bytes` for an encoded whole collection, or nil if `value` is not one.
     ///
     /// The bound is tight if all members are new, as in a restore or an import.
-    package static func estimatedBytes(ofEncoded value: ByteBuffer) -> Int? {
+    public static func estimatedBytes(ofEncoded value: ByteBuffer) -> Int? {
         var reader = ByteReader(value)
         guard let count = try? Self.readHead(&reader).count else { return nil }
         // `bytes` counts 16 bytes of overhead per member, and the encoding already contains at least 3 of them.

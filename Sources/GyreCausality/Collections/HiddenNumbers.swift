@@ -1,5 +1,5 @@
 import GyreBase
-package import NIOCore
+public import NIOCore
 
 /// The *tallies* (`Counter` states) of incremented members that were removed from a collection.
 ///
@@ -124,13 +124,13 @@ extension Collection {
     /// A collection stores at most this many `HiddenNumbers` tallies, or one per member if that is more.
     private static let hiddenLeast = 1_024
 
-    package var hasHidden: Bool { self.hidden.bytes > 0 }
+    public var hasHidden: Bool { self.hidden.bytes > 0 }
 
     /// Whether the write in progress puts a member.
     var hasNewMembers: Bool { !self.members.forEach(0..<self.count(at: 0)) { $0.origin != nil } }
 
     /// Like `encoded`, but preceded by the `HiddenNumbers`. Used in buckets with `conflicts=lww`.
-    package var encodedWithHidden: ByteBuffer {
+    public var encodedWithHidden: ByteBuffer {
         guard self.hasHidden else { return self.encoded }
         var writer = ByteWriter(capacity: 96 + self.bytes + self.hidden.bytes)
         writer.writeInteger(Self.formWithHidden)
@@ -155,7 +155,7 @@ extension Collection {
 
     /// Inherits the `HiddenNumbers` of `old`, which this collection replaces. Also adds to them the increments in `old`
     /// that this collection no longer has.
-    package mutating func hideNumbers(of old: Collection) {
+    public mutating func hideNumbers(of old: Collection) {
         self.hidden.join(old.hidden)
         self.hideMembers(of: old)
     }

@@ -1,5 +1,5 @@
 import GyreBase
-package import NIOCore
+public import NIOCore
 
 /// The stored entries of a journal, oldest first. Copies of this value share their storage.
 struct JournalEntries: Sendable {
@@ -48,7 +48,7 @@ struct JournalEntries: Sendable {
 /// (docs/internals/collections.md#large-collections).
 extension CollectionJournal {
     /// How a change to a large collection is stored.
-    package enum LargeWrite: Sendable {
+    public enum LargeWrite: Sendable {
         /// The value and the metadata of a put that appends.
         case entry(ByteBuffer, VersionMetadata)
         /// The collection has to be written whole.
@@ -70,7 +70,7 @@ extension CollectionJournal {
     private static let trimRatio = 4
 
     /// The put that turns this collection into `changed`. Fields that had expired by `removalTime` are not copied.
-    package func largeWrite(
+    public func largeWrite(
         for changed: Collection, limits: CollectionLimits, removalTime: UInt64, workBytesMax: Int = .max
     ) -> LargeWrite {
         guard let changes = changed.encodedChanges else { return .whole }

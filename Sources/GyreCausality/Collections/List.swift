@@ -1,14 +1,14 @@
-package import NIOCore
+public import NIOCore
 
 /// A member of a list: either one element, or a reference to a segment.
-package enum ListPart: Sendable {
+public enum ListPart: Sendable {
     case element(ByteBuffer)
     case segment(Segment)
 
     fileprivate var length: Int { if case .segment(let segment) = self { segment.length } else { 1 } }
 
     /// The elements of this part, or nil if its segment is damaged or missing from `segments`.
-    package func elements(in segments: [SegmentID: ByteBuffer]) -> [ByteBuffer]? {
+    public func elements(in segments: [SegmentID: ByteBuffer]) -> [ByteBuffer]? {
         switch self {
         case .element(let element): [element]
         case .segment(let segment): segments[segment.id].flatMap(segment.elements)
@@ -20,11 +20,11 @@ package enum ListPart: Sendable {
 /// members.
 extension Collection {
     /// The distance between the positions of two consecutive pushes. It leaves room for later insertions.
-    package static let placeStep: Int64 = 1 << 20
+    public static let placeStep: Int64 = 1 << 20
 
     /// The key of an element at position `place`. Keys sort by position. The random `mark` distinguishes elements that
     /// were concurrently put at the same position.
-    package static func placeKey(_ place: Int64, mark: UInt64) -> ByteBuffer {
+    public static func placeKey(_ place: Int64, mark: UInt64) -> ByteBuffer {
         var key = ByteBufferAllocator().buffer(capacity: 16)
         key.writeInteger(UInt64(bitPattern: place) ^ 1 << 63)
         key.writeInteger(mark)
@@ -32,13 +32,13 @@ extension Collection {
     }
 
     /// The position that `key` encodes.
-    package static func place(_ key: ByteBuffer) -> Int64 {
+    public static func place(_ key: ByteBuffer) -> Int64 {
         let bits = key.getInteger(at: key.readerIndex, as: UInt64.self) ?? 0
         return Int64(bitPattern: bits ^ 1 << 63)
     }
 
     /// Pushes elements in order onto the front or back. `mark` supplies the random suffix of each key.
-    package mutating func push(_ values: [ByteBuffer], isFront: Bool, mark: () -> UInt64) {
+    public mutating func push(_ values: [ByteBuffer], isFront: Bool, mark: () -> UInt64) {
         let step = isFront ? -Self.placeStep : Self.placeStep
         var place = self.isEmpty ? -step : Self.place(self[isFront ? 0 : self.count(at: 0) - 1].key)
         for value in values {
@@ -50,25 +50,25 @@ extension Collection {
     // MARK: - Reading
 
     /// The limits on the total size of a list, as measured by `bytes`, and on its number of segment references.
-    package static let (listBytesMax, segmentsMax) = (2 << 30, 1 << 15)
+    public static let (listBytesMax, segmentsMax) = (2 << 30, 1 << 15)
 
     /// Whether some of the list's elements are stored in segments.
-    package var isLong: Bool { self.sums.count > 0 }
+    public var isLong: Bool { self.sums.count > 0 }
     /// The number of elements, including those in segments.
-    package var length: Int { self.count(at: 0) - self.sums.count + self.sums.length }
+    public var length: Int { self.count(at: 0) - self.sums.count + self.sums.length }
 
     /// The size of the elements that are not in a segment.
-    package var unsealedBytes: Int { self.bytes - self.sums.headBytes }
+    public var unsealedBytes: Int { self.bytes - self.sums.headBytes }
 
     /// The segments, in list order.
-    package var segments: [Segment] {
+    public var segments: [Segment] {
         var all: [Segment] = []
         if self.isLong { self.members.visit { if let segment = $0.pointee.segment { all.append(segment) } } }
         return all
     }
 
     /// The element or segment reference at `rank`.
-    package func part(at rank: Int) -> ListPart {
+    public func part(at rank: Int) -> ListPart {
         let (key, value) = self[rank]
         return Segment(key: key, value: value).map(ListPart.segment) ?? .element(value)
     }
@@ -86,7 +86,7 @@ extension Collection {
     }
 
     /// The members that contain the elements at `indices`, which must ascend. Segments are narrowed to those elements.
-    package func parts(_ indices: [Range<Int>]) -> [(rank: Int, part: ListPart)] {
+    public func parts(_ indices: [Range<Int>]) -> [(rank: Int, part: ListPart)] {
         var (rest, found) = (indices.filter { !$0.isEmpty }[...], [(rank: Int, part: ListPart)]())
         guard var (rank, start) = rest.first.map({ self.locate($0.lowerBound) }) else { return [] }
         while !rest.isEmpty {
@@ -103,7 +103,7 @@ extension Collection {
     }
 
     /// A copy of the list with its segments expanded into elements, or nil if a segment is missing or damaged.
-    package func expanded(from segments: [SegmentID: ByteBuffer]) -> Collection? {
+    public func expanded(from segments: [SegmentID: ByteBuffer]) -> Collection? {
         var all = Collection(.list)
         for rank in 0..<self.count(at: 0) {
             guard let elements = self.part(at: rank).elements(in: segments) else { return nil }
@@ -115,7 +115,7 @@ extension Collection {
     // MARK: - Changing
 
     /// Removes the elements at `indices`, which must ascend.
-    package mutating func remove(_ indices: [Range<Int>]) {
+    public mutating func remove(_ indices: [Range<Int>]) {
         guard self.isLong else {
             for key in indices.joined().map({ self[$0].key }) { self.remove(key, at: 0) }
             return
@@ -128,7 +128,7 @@ extension Collection {
     }
 
     /// Replaces the element at `index`. Returns false, and changes nothing, if `rights` forbid splitting its segment.
-    package mutating func set(_ value: ByteBuffer, at index: Int, rights: SealingRights?, mark: () -> UInt64) -> Bool {
+    public mutating func set(_ value: ByteBuffer, at index: Int, rights: SealingRights?, mark: () -> UInt64) -> Bool {
         let rank = self.locate(index).rank
         if case .element = self.part(at: rank) {
             self.replace(at: rank, with: value)
@@ -144,7 +144,7 @@ extension Collection {
     }
 
     /// Inserts an element at `index`. Returns false, and changes nothing, if the `rights` do not allow it.
-    package mutating func insert(_ value: ByteBuffer, at index: Int, rights: SealingRights?, mark: () -> UInt64) -> Bool
+    public mutating func insert(_ value: ByteBuffer, at index: Int, rights: SealingRights?, mark: () -> UInt64) -> Bool
     {
         var (rank, start) = self.locate(index)
         var new = [ListPart.element(value)]
@@ -202,7 +202,7 @@ extension Collection {
 
 extension [Version] {
     /// The segments that the lists among these versions refer to.
-    package var segments: [SegmentID] {
+    public var segments: [SegmentID] {
         self.flatMap { $0.collectionKind == .list ? Collection($0)?.segments.map(\.id) ?? [] : [] }
     }
 }
@@ -210,7 +210,7 @@ extension [Version] {
 extension VersionMetadata {
     /// Whether this metadata and the whole `value` form a list that refers to a segment. Such a list is always stored
     /// as a journal, so readers of other values need not check.
-    package func isOfLongList(_ value: ByteBuffer) -> Bool {
+    public func isOfLongList(_ value: ByteBuffer) -> Bool {
         !self.isEmpty && Collection.Kind(self) == .list && !self.isAppending
             && Collection(.list, value, by: nil)?.isLong ?? false
     }

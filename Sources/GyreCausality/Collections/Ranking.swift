@@ -1,13 +1,13 @@
 import GyreBase
-package import NIOCore
+public import NIOCore
 
 /// A member of a sorted set with its score. Members are ordered by score, and then bytewise.
-package struct Scored: Comparable, Keyed {
+public struct Scored: Comparable, Keyed {
     let outline: UInt128
-    package let member: ByteBuffer
-    package let score: Double
+    public let member: ByteBuffer
+    public let score: Double
 
-    package init(member: ByteBuffer, score: Double) {
+    public init(member: ByteBuffer, score: Double) {
         // Map the score to bits that sort numerically. Negative numbers are inverted, and both zeros become equal.
         let bits = score < 0 ? ~score.bitPattern : score.bitPattern | 1 << 63
         (self.outline, self.member, self.score) = (UInt128(bits) << 64 | member.outline >> 64, member, score)
@@ -22,13 +22,13 @@ package struct Scored: Comparable, Keyed {
 
     var key: Scored { self }
 
-    package static func < (a: Scored, b: Scored) -> Bool {
+    public static func < (a: Scored, b: Scored) -> Bool {
         a.score == b.score ? Collection.order(a.member, b.member) < 0 : a.score < b.score
     }
 }
 
 /// The members of a sorted set in the order of their scores.
-package struct Ranking: Sendable {
+public struct Ranking: Sendable {
     private var tree: RankedTree<Scored>
 
     init(_ members: RankedTree<Collection.Member>, byHash: Bool = false) {
@@ -40,13 +40,13 @@ package struct Ranking: Sendable {
         self.tree = RankedTree(leaves: RankedTree<Scored>.runs(order).map { run in run.map { all[$0.place] } })
     }
 
-    package var count: Int { self.tree.count }
+    public var count: Int { self.tree.count }
 
     /// The members at these ranks.
-    package subscript(ranks: Range<Int>) -> [Scored] { self.tree[ranks] }
+    public subscript(ranks: Range<Int>) -> [Scored] { self.tree[ranks] }
 
     /// The number of leading members that satisfy `isBefore`.
-    package func rank(_ isBefore: (Scored) -> Bool) -> Int { self.tree.rank(isBefore) }
+    public func rank(_ isBefore: (Scored) -> Bool) -> Int { self.tree.rank(isBefore) }
 
     mutating func replace(_ old: Scored?, with new: Scored?) {
         if let old { self.tree.remove(at: self.tree.rank(near: old.outline) { $0 < old }) }
@@ -56,7 +56,7 @@ package struct Ranking: Sendable {
 
 extension Double {
     /// Parses a number. Returns nil for invalid text and for NaN.
-    package init?(text: ByteBuffer) {
+    public init?(text: ByteBuffer) {
         if let whole = Counter.number(text) {
             self.init(whole)
             return
@@ -68,7 +68,7 @@ extension Double {
     }
 
     /// The shortest text that parses to the same value. Scores are stored and returned in this form.
-    package var text: String {
+    public var text: String {
         if let whole = Int64(exactly: self), whole.magnitude < 100_000_000_000_000_000 { return String(whole) }
         return self.isInfinite ? (self < 0 ? "-inf" : "inf") : "\(self)"
     }

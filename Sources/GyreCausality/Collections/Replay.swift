@@ -1,8 +1,8 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// The part of another region's journal that a region is missing (docs/internals/regions.md#replaying-journals).
-package enum MissingEntries: Equatable, Sendable {
+public enum MissingEntries: Equatable, Sendable {
     /// The last entries of the journal, possibly none. Replaying them has the same result as joining the whole
     /// collection.
     case entries(ByteBuffer)
@@ -16,24 +16,24 @@ extension Version {
     /// Whether this is a journal, or a journal's tail, that another region can merge into its own journal.
     ///
     /// A list is not replayable, because its writes may have to move elements into segments.
-    package var isReplayable: Bool {
+    public var isReplayable: Bool {
         guard let kind = self.collectionKind, kind != .list, self.journal != nil else { return false }
         guard Lifetime(self.metadata) != nil, !self.isEnded, !self.isLargeJournal else { return false }
         return self.bytesMissing == 0 || !self.hasHiddenNumbers || self.listsHiddenNumbers
     }
 
     /// Whether this version's collection has `HiddenNumbers`.
-    package var hasHiddenNumbers: Bool { Lifetime(self.metadata)?.hasHidden ?? false }
+    public var hasHiddenNumbers: Bool { Lifetime(self.metadata)?.hasHidden ?? false }
 
     /// Whether the collection has `HiddenNumbers`, and each journal entry includes them for the members that it
     /// changes.
-    package var listsHiddenNumbers: Bool { Lifetime(self.metadata)?.listsHidden ?? false }
+    public var listsHiddenNumbers: Bool { Lifetime(self.metadata)?.listsHidden ?? false }
 
     /// When a client last added to this version's collection. A replay does not change that time.
-    package var lastAddition: WallTime { Lifetime(self).date.wall }
+    public var lastAddition: WallTime { Lifetime(self).date.wall }
 
     /// The entries of the journal that a replica with this context is missing.
-    package func entries(missingIn context: VersionVector) -> MissingEntries {
+    public func entries(missingIn context: VersionVector) -> MissingEntries {
         var known = context
         var reader = ByteReader(self.value)
         var missingBytes = 0
@@ -55,15 +55,15 @@ extension Version {
 }
 
 /// The timestamps, expiry and `Counter` state of a collection after another region's version was merged into it.
-package struct MergedHead: Sendable {
+public struct MergedHead: Sendable {
     /// In milliseconds since 1970; nil for never.
-    package let expiry: UInt64?
+    public let expiry: UInt64?
     private let lifetime: Lifetime
     private let tally: Counter
     private let origins: ByteBuffer
 
     /// Returns nil unless both versions are live at `now` and have the same type.
-    package init?(_ local: Version, _ remote: Version, remoteContext: VersionVector, at now: WallTime) {
+    public init?(_ local: Version, _ remote: Version, remoteContext: VersionVector, at now: WallTime) {
         guard Lifetime(local.metadata) != nil, local.collectionKind == remote.collectionKind else { return nil }
         let heads = Heads(remoteContext.covers(local.dot) ? [remote] : [local, remote], at: now)
         guard let lifetime = heads.lifetime, heads.all.allSatisfy(\.isLive) else { return nil }
@@ -74,7 +74,7 @@ package struct MergedHead: Sendable {
     }
 
     /// Adds the timestamps, origins and `Counter` state to the metadata of a put. `Heads.prepare` reads these fields.
-    package func added(to metadata: VersionMetadata) -> VersionMetadata {
+    public func added(to metadata: VersionMetadata) -> VersionMetadata {
         var controls: [(ControlField, ByteBuffer)] = [(.lifetime, self.lifetime.encoded), (.origin, self.origins)]
         if !self.tally.isEmpty { controls.append((.tally, self.tally.encoded)) }
         return metadata.replacing([.lifetime, .origin, .tally], by: controls)
@@ -87,7 +87,7 @@ extension Collection {
     ///
     /// This collection must have seen every write that an entry depends on. It is then enough to join the members that
     /// the entry puts or removes.
-    package mutating func join(entries: ByteBuffer) -> Bool {
+    public mutating func join(entries: ByteBuffer) -> Bool {
         var reader = ByteReader(entries)
         while reader.readableBytes > 0 {
             guard let entry = try? JournalEntry(decoding: &reader),
@@ -102,7 +102,7 @@ extension Collection {
     }
 
     /// Joins a whole collection. Only the members that the join modifies are recorded in `changes`.
-    package mutating func join(whole other: Collection) {
+    public mutating func join(whole other: Collection) {
         let keys = self.members.keys(differingFrom: other.members, precedes: Member.keyPrecedes) { $0.isSame(as: $1) }
         self.join(other, under: keys + self.hidden.keys(differingFrom: other.hidden))
     }

@@ -1,20 +1,20 @@
-package import NIOCore
+public import NIOCore
 
 /// Decides when a list is *sealed*, which moves elements from the list's own record into segments.
-package struct SealingRule: Sendable {
+public struct SealingRule: Sendable {
     /// A list above this size becomes *long*. Programs without segment support can read shorter lists in full.
-    package var longBytes = Collection.bytesMax
+    public var longBytes = Collection.bytesMax
     /// A long list is sealed when this many bytes are outside segments. A segment has up to twice as many bytes.
-    package var segmentBytes = 1 << 20
+    public var segmentBytes = 1 << 20
 
     /// From this size on, the elements that any region adds to a list belong to the region that seals it.
     var claimedBytes: Int { self.longBytes / 16 }
 
     /// Creates a rule with the default sizes.
-    package init() {}
+    public init() {}
 
     /// Whether `list` must move elements into segments before it is written.
-    package func isDue(_ list: Collection) -> Bool {
+    public func isDue(_ list: Collection) -> Bool {
         guard list.isLong else { return list.kind == .list && list.bytes > self.longBytes }
         return list.unsealedBytes >= self.segmentBytes
             || list.count(at: 0) - list.sums.count >= Segment.countMax / 2
@@ -22,7 +22,7 @@ package struct SealingRule: Sendable {
 }
 
 /// Moves the elements of a list into segments, one segment at a time.
-package struct Sealing: Sendable {
+public struct Sealing: Sendable {
     private let list: Collection
     private let members: RankedTree<Collection.Member>
     private let bytesMax: Int
@@ -32,7 +32,7 @@ package struct Sealing: Sendable {
     private var sealed: [Collection.Member] = []
 
     /// Prepares to seal the elements at the ascending `ranks`, or all elements if `ranks` is nil.
-    package init(_ list: Collection, ranks: [Range<Int>]? = nil, by rule: SealingRule = SealingRule()) {
+    public init(_ list: Collection, ranks: [Range<Int>]? = nil, by rule: SealingRule = SealingRule()) {
         self.list = list
         self.members = list.members
         self.bytesMax = 2 * rule.segmentBytes
@@ -40,7 +40,7 @@ package struct Sealing: Sendable {
     }
 
     /// Seals the next segment under `id` and returns its encoded elements, or nil if nothing is left to seal.
-    package mutating func next(as id: SegmentID) -> ByteBuffer? {
+    public mutating func next(as id: SegmentID) -> ByteBuffer? {
         while self.place < self.members.count {
             self.ranks = self.ranks.drop { [place = self.place] in $0.upperBound <= place }
             let member = self.members[self.place]
@@ -64,7 +64,7 @@ package struct Sealing: Sendable {
     }
 
     /// The resulting list. Valid once `next` has returned nil.
-    package var head: Collection {
+    public var head: Collection {
         // Sort again, because keys chosen by a client may change order when they are truncated to 16 bytes.
         Collection(.list, members: self.sealed.sorted { $0.precedes($1) }, seen: self.list.seen, dots: self.list.dots)
     }

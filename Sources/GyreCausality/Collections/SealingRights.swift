@@ -1,10 +1,10 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// The linked regions and each bucket's home region, from which `SealingRights` are derived.
-package struct SealingTable: Sendable {
+public struct SealingTable: Sendable {
     /// One of the linked regions.
-    package struct Region: Sendable {
+    public struct Region: Sendable {
         let name: String
         /// The low 16 bits of the key of each member that belongs to the region. Imported elements may have 0 there.
         let tag: UInt16
@@ -12,7 +12,7 @@ package struct SealingTable: Sendable {
         let nodes: Set<NodeID>
 
         /// The tag is a hash of the name, so that list elements keep their region if the cluster is linked later.
-        package init(name: String, nodes: Set<NodeID>) {
+        public init(name: String, nodes: Set<NodeID>) {
             self.name = name
             self.tag = max(1, UInt16(truncatingIfNeeded: StableHash.xxh3(name)))
             self.nodes = nodes
@@ -27,7 +27,7 @@ package struct SealingTable: Sendable {
 
     /// `homes` maps a bucket to the name of its home region. `exclusive` lists the buckets to which the other regions
     /// are known to have stopped writing.
-    package init(local: Region, remotes: [Region], homes: [ByteBuffer: String], exclusive: Set<ByteBuffer>) {
+    public init(local: Region, remotes: [Region], homes: [ByteBuffer: String], exclusive: Set<ByteBuffer>) {
         self.regions = (remotes + [local]).sorted { $0.name < $1.name }
         self.localIndex = remotes.count { $0.name < local.name }
         self.homes = homes
@@ -35,7 +35,7 @@ package struct SealingTable: Sendable {
     }
 
     /// The local region's rights to restructure the lists in `bucket`.
-    package func rights(in bucket: ByteBuffer) -> SealingRights {
+    public func rights(in bucket: ByteBuffer) -> SealingRights {
         SealingRights(table: self, home: self.homes[bucket], isExclusive: self.exclusive.contains(bucket))
     }
 }
@@ -45,7 +45,7 @@ package struct SealingTable: Sendable {
 /// Moving elements into a segment (*sealing*), splitting a segment and renumbering all replace members. If two regions
 /// replaced the same member, the merge would keep both results. Each member therefore belongs to one region, which can
 /// be determined from the member alone.
-package struct SealingRights: Sendable {
+public struct SealingRights: Sendable {
     /// The number of members that are sampled to find the region that seals a list.
     private static let samples = 16
 
@@ -56,13 +56,13 @@ package struct SealingRights: Sendable {
     fileprivate let isExclusive: Bool
 
     /// The name of the local region.
-    package var region: String { self.table.regions[self.table.localIndex].name }
+    public var region: String { self.table.regions[self.table.localIndex].name }
 
     /// Whether there is another region. If not, nothing is restricted.
-    package var isLinked: Bool { self.table.regions.count > 1 }
+    public var isLinked: Bool { self.table.regions.count > 1 }
 
     /// Whether the local region is the home of the bucket.
-    package var isHome: Bool { self.home == self.region }
+    public var isHome: Bool { self.home == self.region }
 
     /// Whether the local region may replace any member. This is also true if another region is the bucket's home,
     /// because local writes then fail anyway.
@@ -110,14 +110,14 @@ package struct SealingRights: Sendable {
     }
 
     /// Whether `bytes` more bytes fit into the list's own record, or the local region can move elements to segments.
-    package func canAdd(bytes: Int, to list: Collection, rule: SealingRule) -> Bool {
+    public func canAdd(bytes: Int, to list: Collection, rule: SealingRule) -> Bool {
         self.isUnrestricted || list.bytes + bytes <= rule.longBytes
             || self.selection(in: list, rule: rule) != nil
     }
 
     /// The ranks of the elements that a write must move into segments when regions are linked. `unsealedBefore` is the
     /// size of the elements that were outside segments before the write.
-    package func ranksToSeal(in list: Collection, unsealedBefore: Int, rule: SealingRule) -> [Range<Int>] {
+    public func ranksToSeal(in list: Collection, unsealedBefore: Int, rule: SealingRule) -> [Range<Int>] {
         // Some elements can never be sealed. Seal only after growth, or every write would examine them again.
         let steps = list.unsealedBytes / rule.segmentBytes
         let isDue = list.isLong ? steps > unsealedBefore / rule.segmentBytes || steps >= 8 : rule.isDue(list)
@@ -182,18 +182,18 @@ package struct SealingRights: Sendable {
 }
 
 /// Generates the random key suffixes (*marks*) of the elements that one command adds to a list.
-package struct ListMarks {
+public struct ListMarks {
     private var random: SeededRandom
     private let tag: UInt16?
 
     /// `rights` is nil if the cluster is not a region.
-    package init(for list: Collection, rights: SealingRights?, rule: SealingRule, seed: UInt64) {
+    public init(for list: Collection, rights: SealingRights?, rule: SealingRule, seed: UInt64) {
         self.random = SeededRandom(seed: seed)
         self.tag = rights?.tag(forAdditionsTo: list, rule: rule)
     }
 
     /// A random key suffix. Its low 16 bits are the tag of the element's region, if there is one.
-    package mutating func next() -> UInt64 {
+    public mutating func next() -> UInt64 {
         let mark = self.random.next()
         return self.tag.map { mark & ~0xFFFF | UInt64($0) } ?? mark
     }

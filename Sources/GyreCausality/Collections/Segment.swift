@@ -1,19 +1,19 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// Identifies a *segment*, an object that stores elements of a long list (docs/internals/collections.md#long-lists).
-package struct SegmentID: Hashable, Sendable {
+public struct SegmentID: Hashable, Sendable {
     /// The bucket that contains all segments and their registries.
-    package static let bucket = ByteBuffer(string: "gyre:list-segments")
+    public static let bucket = ByteBuffer(string: "gyre:list-segments")
 
     /// The token of the list key that created the segment.
-    package let family: UInt64
+    public let family: UInt64
     let number: UInt64
 
-    package init(family: UInt64, number: UInt64) { (self.family, self.number) = (family, number) }
+    public init(family: UInt64, number: UInt64) { (self.family, self.number) = (family, number) }
 
     /// Parses the key of a segment. Returns nil for any other key in the bucket.
-    package init?(key: ByteBuffer) {
+    public init?(key: ByteBuffer) {
         let numbers = String(buffer: key).split(separator: "/").compactMap { UInt64($0, radix: 16) }
         guard numbers.count == 2 else { return nil }
         self.init(family: numbers[0], number: numbers[1])
@@ -21,10 +21,10 @@ package struct SegmentID: Hashable, Sendable {
     }
 
     /// The name of the object that stores the segment.
-    package var name: ObjectName { Self.name("\(hexadecimal(self.family))/\(hexadecimal(self.number))") }
+    public var name: ObjectName { Self.name("\(hexadecimal(self.family))/\(hexadecimal(self.number))") }
 
     /// The name of a family's *registry*, a Redis hash of the list keys that may refer to the family's segments.
-    package static func registry(of family: UInt64) -> ObjectName { self.name(hexadecimal(family)) }
+    public static func registry(of family: UInt64) -> ObjectName { self.name(hexadecimal(family)) }
 
     private static func name(_ key: String) -> ObjectName {
         guard let name = try? ObjectName(bucket: Self.bucket, key: ByteBuffer(string: key)) else {
@@ -35,15 +35,15 @@ package struct SegmentID: Hashable, Sendable {
 }
 
 /// A list member that refers to elements in a segment.
-package struct Segment: Sendable {
+public struct Segment: Sendable {
     /// The length of a segment reference's key. The key of an element is half as long.
     static let keyBytes = 32
     /// The maximum number of elements in a segment, and the maximum size of one element.
-    package static let (countMax, elementBytesMax) = (1 << 14, 16 << 20)
+    public static let (countMax, elementBytesMax) = (1 << 14, 16 << 20)
 
-    package let id: SegmentID
+    public let id: SegmentID
     /// The number of elements in the segment object, and their size as measured by `Collection.bytes`.
-    package let (count, bytes): (Int, Int)
+    public let (count, bytes): (Int, Int)
     /// The indexes of the elements that are still in the list.
     var left: RangeSet<Int>
 
@@ -93,7 +93,7 @@ package struct Segment: Sendable {
     }
 
     /// The number of remaining elements.
-    package var length: Int { self.left.ranges.reduce(0) { $0 + $1.count } }
+    public var length: Int { self.left.ranges.reduce(0) { $0 + $1.count } }
 
     /// A copy that keeps only some of the remaining elements. `places` are ascending indexes among the remaining ones.
     func narrowed(to places: [Range<Int>]) -> Segment {
@@ -111,7 +111,7 @@ package struct Segment: Sendable {
 
     /// Extracts the remaining elements from `value`, the `segmentBytes` of the segment's object. Nil if it is
     /// malformed.
-    package func elements(in value: ByteBuffer) -> [ByteBuffer]? {
+    public func elements(in value: ByteBuffer) -> [ByteBuffer]? {
         func number(_ place: Int) -> Int? {
             value.getInteger(at: value.readerIndex + 4 * place, as: UInt32.self).map(Int.init)
         }
@@ -141,11 +141,11 @@ package struct Segment: Sendable {
 }
 
 /// Totals over the segment references of a list.
-package struct SegmentSums: Sendable {
+public struct SegmentSums: Sendable {
     /// The number of segment references, and how many of them the write in progress adds.
-    package private(set) var (count, new) = (0, 0)
+    public private(set) var (count, new) = (0, 0)
     /// The number of remaining elements in the segments, and their approximate size.
-    package private(set) var (length, bytes) = (0, 0)
+    public private(set) var (length, bytes) = (0, 0)
     /// The bytes that the segment references occupy in the list's own record.
     private(set) var headBytes = 0
 
@@ -162,13 +162,13 @@ package struct SegmentSums: Sendable {
 /// A segment is stored as a hash with one field. It is therefore a journal, whose value key listings do not read.
 extension Collection {
     /// Creates the collection that stores a segment.
-    package init(segmentBytes: ByteBuffer) {
+    public init(segmentBytes: ByteBuffer) {
         self.init(.hash)
         self.put(ByteBuffer(), segmentBytes)
     }
 
     /// The encoded elements, or nil if this collection is not a segment.
-    package var segmentBytes: ByteBuffer? { self.value(of: ByteBuffer(), at: 0) }
+    public var segmentBytes: ByteBuffer? { self.value(of: ByteBuffer(), at: 0) }
 }
 
 extension Collection.Member {

@@ -1,12 +1,12 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// A write is built in two steps. `prepare` uses the siblings (*heads*) that were read. `Siblings.stored` then
 /// completes the write in the coordinator's storage engine, where its dot is known.
 extension Heads {
     /// Adds to a put everything that it must carry forward from the heads that it supersedes. `date` is the put's write
     /// time. `birth` is the creation time if the put creates the key.
-    package func prepare(
+    public func prepare(
         _ metadata: inout VersionMetadata, _ value: inout ByteBuffer, context: VersionVector, date: HybridTime,
         birth: HybridTime, isRestore: Bool = false
     ) {
@@ -103,7 +103,7 @@ extension Heads {
 
     /// A put that replaces these siblings by one version with the same visible value and no `HiddenNumbers`. Nil if the
     /// siblings cannot be decoded.
-    package var settlement: (metadata: VersionMetadata, value: ByteBuffer)? {
+    public var settlement: (metadata: VersionMetadata, value: ByteBuffer)? {
         let shown = self.shown()
         var intent = Intent(expiry: shown?.expiry?.milliseconds)
         intent.set(.settles)
@@ -121,7 +121,7 @@ extension Heads {
 extension Siblings {
     /// The version to store for a put next to these siblings. A put that is not prepared yet is prepared here, from the
     /// local versions that it supersedes. Returns nil for a delete that has nothing to remove.
-    package func stored(_ put: Version, seen: Seen, at now: WallTime, isDated: Bool, keepsSiblings: Bool = false)
+    public func stored(_ put: Version, seen: Seen, at now: WallTime, isDated: Bool, keepsSiblings: Bool = false)
         -> Version?
     {
         if put.metadata.isEmpty, self.versions.isEmpty, !isDated { return put }

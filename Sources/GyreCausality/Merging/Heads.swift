@@ -1,9 +1,9 @@
-package import GyreBase
+public import GyreBase
 import NIOCore
 
 /// The siblings (*heads*) of a key, evaluated at a given time by the merge rules
 /// (docs/internals/causality.md#merging). Gets, listings, writes, flushes and restores all use this type.
-package struct Heads {
+public struct Heads {
     struct Head {
         let version: Version
         let kind: Collection.Kind?
@@ -51,7 +51,7 @@ package struct Heads {
 
     /// Evaluates `versions`, whose values may be omitted. With `keepsSiblings`, a `SET` whose value has been deleted
     /// does not replace concurrent writes.
-    package init(_ versions: [Version], at now: WallTime, keepsSiblings: Bool = false) {
+    public init(_ versions: [Version], at now: WallTime, keepsSiblings: Bool = false) {
         self.all = (versions.count > 1 ? Self.withoutDeleted(versions) : versions).map(Head.init)
         let livingBase = keepsSiblings && self.all.count > 1 ? self.latestLivingBase : nil
         if self.all.count > 1 { self.endOutdated(after: keepsSiblings ? livingBase : self.latestBase) }
@@ -155,19 +155,19 @@ package struct Heads {
     }
 
     /// Whether the key exists. A collection with siblings may still turn out to be empty when it is joined.
-    package var exists: Bool { self.lifetime != nil }
+    public var exists: Bool { self.lifetime != nil }
 
     /// Whether the key is a single string that was never incremented.
-    package var isPlain: Bool { self.all.count == 1 && self.kind == nil && !self.counter.hasIncrements }
+    public var isPlain: Bool { self.all.count == 1 && self.kind == nil && !self.counter.hasIncrements }
 
     /// The latest timestamp in any sibling. A new write must be later.
-    package var latest: HybridTime? {
+    public var latest: HybridTime? {
         self.all.lazy.map { max($0.version.time, $0.lifetime.date, $0.lifetime.given, $0.counter.base?.time ?? .zero) }
             .max()
     }
 
     /// Whether the key has existed since before `moment`.
-    package func predates(_ moment: Moment) -> Bool {
+    public func predates(_ moment: Moment) -> Bool {
         guard let lifetime = self.lifetime else { return false }
         if moment.isExact { return moment.isAfter(anyOf: self.origins) }
         return self.all.contains { $0.isLive && moment.isAfter($0.version) }
@@ -231,7 +231,7 @@ package struct Heads {
 extension Siblings {
     /// A record with the same context, in which the siblings are merged into the one version that a reader sees, if
     /// any.
-    package func merged(at now: WallTime, hiddenNumbers: Bool = false, keepsSiblings: Bool = false) -> Siblings {
+    public func merged(at now: WallTime, hiddenNumbers: Bool = false, keepsSiblings: Bool = false) -> Siblings {
         let shown = Heads(self.versions, at: now, keepsSiblings: keepsSiblings).shown(hiddenNumbers: hiddenNumbers)
         return Siblings(context: self.context, sorted: shown.map { [$0] } ?? [])
     }

@@ -1,11 +1,11 @@
-package import NIOCore
+public import NIOCore
 
 /// Estimates how many different elements were added, in the string format of Redis
 /// (docs/internals/causality.md#merging). A join keeps the maximum of each register, so it is commutative, associative
 /// and idempotent.
-package struct HyperLogLog: Sendable {
+public struct HyperLogLog: Sendable {
     /// The error for a string that is not a valid HyperLogLog.
-    package enum Flaw: Error { case otherString, damaged }
+    public enum Flaw: Error { case otherString, damaged }
 
     private typealias Register = (index: Int, rank: UInt8)
 
@@ -21,10 +21,10 @@ package struct HyperLogLog: Sendable {
     /// bytes.
     private var dense: [UInt8] = []
 
-    package init() {}
+    public init() {}
 
     /// Reads either encoding. The count that Redis caches in the header is ignored.
-    package init(_ string: ByteBuffer) throws(Flaw) {
+    public init(_ string: ByteBuffer) throws(Flaw) {
         var rest = string
         guard let (magic, encoding, _) = rest.readMultipleIntegers(as: (UInt32, UInt32, UInt64).self),
             magic == Self.magic, encoding >> 24 == 1 || encoding >> 24 == 0 && rest.readableBytes == Self.denseBytes
@@ -51,7 +51,7 @@ package struct HyperLogLog: Sendable {
     }
 
     /// The Redis string encoding. The cached count in its header is marked as out of date.
-    package var encoded: ByteBuffer {
+    public var encoded: ByteBuffer {
         var string = ByteBuffer()
         string.writeMultipleIntegers(Self.magic, UInt32(self.dense.isEmpty ? 1 << 24 : 0), 0x80 as UInt64)
         guard self.dense.isEmpty else {
@@ -82,14 +82,14 @@ package struct HyperLogLog: Sendable {
     // MARK: - Registers
 
     /// Adds an element; true if that has changed a register.
-    package mutating func add(_ element: ByteBuffer) -> Bool {
+    public mutating func add(_ element: ByteBuffer) -> Bool {
         let hash = Self.murmur64A(element)
         let zeros = min((hash >> Self.indexBits).trailingZeroBitCount, 64 - Self.indexBits)
         return self.raise((Int(hash % UInt64(Self.registers)), UInt8(zeros + 1)))
     }
 
     /// Merges the elements of `other` into this HyperLogLog.
-    package mutating func join(_ other: HyperLogLog) {
+    public mutating func join(_ other: HyperLogLog) {
         guard !other.dense.isEmpty else { return other.visit { _ = self.raise($0) } }
         self.makeDense()
         // One command may join thousands of values, so process four registers (three bytes) at a time.
@@ -172,7 +172,7 @@ package struct HyperLogLog: Sendable {
     // MARK: - Counting
 
     /// The estimated number of elements. Like Redis, this uses Otmar Ertl's improved estimator.
-    package var count: Int64 {
+    public var count: Int64 {
         var shares = [Double](repeating: 0, count: 64)
         let (all, highest) = (Double(Self.registers), 65 - Self.indexBits)
         self.visit { shares[Int($0.rank)] += 1 / all }

@@ -3,9 +3,9 @@ import NIOCore
 
 /// Describes how a put relates to the value that its writer read, which the new value alone does not show. It is never
 /// stored.
-package struct Intent: Equatable, Sendable {
+public struct Intent: Equatable, Sendable {
     /// The raw values are part of the wire format. Never renumber them.
-    package enum Flag: UInt16, Sendable {
+    public enum Flag: UInt16, Sendable {
         /// The put replaces the value that was read, and carries none of it forward.
         case replaces = 1
         /// The put adds or sets a member.
@@ -35,16 +35,16 @@ package struct Intent: Equatable, Sendable {
 
     private var flags: UInt16 = 0
     /// When the key expires, in milliseconds since 1970. If nil, the put's TTL applies.
-    package var expiry: UInt64?
+    public var expiry: UInt64?
 
-    package init(expiry: UInt64? = nil) { self.expiry = expiry }
+    public init(expiry: UInt64? = nil) { self.expiry = expiry }
 
-    package func has(_ flag: Flag) -> Bool { self.flags & flag.rawValue != 0 }
+    public func has(_ flag: Flag) -> Bool { self.flags & flag.rawValue != 0 }
 
-    package mutating func set(_ flag: Flag, if isSo: Bool = true) { if isSo { self.flags |= flag.rawValue } }
+    public mutating func set(_ flag: Flag, if isSo: Bool = true) { if isSo { self.flags |= flag.rawValue } }
 
     /// Sets `hasNumbers` and `hasHidden` from the collection that is being written.
-    package mutating func note(_ collection: Collection) {
+    public mutating func note(_ collection: Collection) {
         self.set(.hasNumbers, if: collection.hasNumbers)
         self.set(.hasHidden, if: collection.hasHidden)
     }
@@ -65,14 +65,14 @@ package struct Intent: Equatable, Sendable {
 extension VersionMetadata {
     /// The put's intent. A put with an intent follows the `lww` merge rules, whatever bucket properties its coordinator
     /// has.
-    package var intent: Intent? { self.control(.intent).flatMap(Intent.init) }
+    public var intent: Intent? { self.control(.intent).flatMap(Intent.init) }
 
     /// Whether the put carries the `Counter` that its writer read, which means that the reading node did not use the
     /// `lww` merge rules.
-    package var carriesRead: Bool { self.has(.read) }
+    public var carriesRead: Bool { self.has(.read) }
 
     /// A copy with `intent` added.
-    package func intending(_ intent: Intent) -> VersionMetadata {
+    public func intending(_ intent: Intent) -> VersionMetadata {
         var writer = ControlWriter(copying: self, without: 0, extraBytes: 24)
         writer.write(.intent, by: intent.encode)
         return writer.finish()

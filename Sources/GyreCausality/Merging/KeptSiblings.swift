@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 import NIOCore
 
 extension VersionMetadata {
@@ -7,14 +7,14 @@ extension VersionMetadata {
 
     /// Whether the value is a counter or a collection, or has replaced or deleted one. Such a version follows the
     /// merge rules (`Heads`) in every bucket.
-    package var followsRules: Bool {
+    public var followsRules: Bool {
         self.summary.controls & Self.ruleFields != 0 || self.summary.collectionKind != nil
     }
 }
 
 extension Version {
     /// Whether the version is a value that a client has put, even if it has replaced a counter or a collection.
-    package var isPlain: Bool {
+    public var isPlain: Bool {
         self.collectionKind == nil && !self.isSum && !self.metadata.isEnding && !self.metadata.has(.addition)
     }
 
@@ -28,7 +28,7 @@ extension Version {
 /// The rules of a bucket with `conflicts=siblings` (docs/internals/causality.md#buckets-that-keep-siblings).
 extension Siblings {
     /// Whether any version is a counter or a collection, or has replaced or deleted one.
-    package var followsRules: Bool { self.versions.contains(where: \.metadata.followsRules) }
+    public var followsRules: Bool { self.versions.contains(where: \.metadata.followsRules) }
 
     /// The versions of one kind can be merged into one value.
     private enum Kind: Equatable {
@@ -49,7 +49,7 @@ extension Siblings {
     }
 
     /// The siblings that a reader sees: each plain value, and one merged value for each kind of the others.
-    package func kept(at now: WallTime) -> Siblings {
+    public func kept(at now: WallTime) -> Siblings {
         guard self.versions.count > 1, self.followsRules else { return self.hidingExpired(at: now) }
         var kept = self.versions.filter { $0.isPlain && !$0.isExpired(at: now) }
         let kinds = self.kinds
@@ -65,7 +65,7 @@ extension Siblings {
     }
 
     /// Whether one version can replace the siblings without hiding any of them.
-    package var isJoinable: Bool { !self.versions.contains { $0.isPlain && !$0.isEnded } && Self.areAlike(self.kinds) }
+    public var isJoinable: Bool { !self.versions.contains { $0.isPlain && !$0.isEnded } && Self.areAlike(self.kinds) }
 
     private static func areAlike(_ kinds: [Kind?]) -> Bool {
         let first = kinds.first { $0 != nil } ?? nil
@@ -74,19 +74,19 @@ extension Siblings {
 
     /// Whether a delete must leave a marker, so that a concurrent change cannot bring the deleted data back. Any integer
     /// can be the base of a concurrent increment.
-    package func needsDeleteMarker(seen: Seen) -> Bool {
+    public func needsDeleteMarker(seen: Seen) -> Bool {
         self.versions.contains { seen.covers($0.dot) && ($0.metadata.followsRules || Counter.number($0.value) != nil) }
     }
 
     /// A copy without the expired plain values that no later merge needs. Unlike under `lww`, they hide no sibling.
-    package func withoutExpiredPlainValues(at wall: WallTime, datedSince date: WallTime? = nil) -> Siblings {
+    public func withoutExpiredPlainValues(at wall: WallTime, datedSince date: WallTime? = nil) -> Siblings {
         self.with(
             versions: self.versions.filter { $0.metadata.followsRules || !$0.isExpired(at: wall, datedSince: date) })
     }
 
     /// Removes the expired plain values, and retires the other expired versions. Beside siblings that garbage collection
     /// cannot join, nothing would ever remove a retired version, so it is removed too.
-    package func collectingExpired(at wall: WallTime, datedSince date: WallTime?) -> Siblings {
+    public func collectingExpired(at wall: WallTime, datedSince date: WallTime?) -> Siblings {
         let retired = self.withoutExpiredPlainValues(at: wall, datedSince: date)
             .retiringExpired(at: wall, datedSince: date)
         return retired.isJoinable ? retired : self.hidingExpired(at: wall, datedSince: date)

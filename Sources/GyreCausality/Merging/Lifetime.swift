@@ -1,5 +1,5 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// The three timestamps that determine how a version merges with its siblings (docs/internals/causality.md#merging).
 struct Lifetime {
@@ -62,18 +62,18 @@ struct Lifetime {
 
 extension WallTime {
     /// The expiry of delete markers and retired versions. It is in the past on every clock.
-    package static let ended = WallTime(milliseconds: 0)
+    public static let ended = WallTime(milliseconds: 0)
 }
 
 extension Version {
     /// Whether the version is a delete marker, or expired long ago and was reduced to its `retired` form.
-    package var isEnded: Bool { self.expiry == .ended }
+    public var isEnded: Bool { self.expiry == .ended }
 
     /// Whether this version is a plain put, whose writer has not read the key.
-    package var isSet: Bool { !self.metadata.hasControls && self.collectionKind == nil }
+    public var isSet: Bool { !self.metadata.hasControls && self.collectionKind == nil }
 
     /// Whether the collection may have incremented members. A write that removes them must keep `HiddenNumbers`.
-    package var mayHaveNumbers: Bool { Lifetime(self).hasNumbers }
+    public var mayHaveNumbers: Bool { Lifetime(self).hasNumbers }
 
     /// The original expiry of a retired version, and whether its value was dropped.
     var retirement: (expiry: UInt64, isStripped: Bool)? {
@@ -102,23 +102,23 @@ extension Siblings {
     /// Whether garbage collection may drop the record. A record with siblings is kept. Owners drop a record at
     /// different times, so a write in between could supersede only the winning sibling and make the other one visible
     /// again.
-    package var isDroppable: Bool { self.versions.count <= 1 && self.versions.allSatisfy(\.isEnded) }
+    public var isDroppable: Bool { self.versions.count <= 1 && self.versions.allSatisfy(\.isEnded) }
 
     /// Whether all timestamps are at least three seconds old, which a record must be before it is dropped. A later
     /// write under a lock gets a backdated timestamp. That must still be later than any `SET` in this record, because
     /// another owner may not have dropped the record yet.
-    package func hasRested(at now: WallTime) -> Bool {
+    public func hasRested(at now: WallTime) -> Bool {
         self.versions.allSatisfy { max($0.time, Lifetime($0).date).wall.milliseconds + 3_000 <= now.milliseconds }
     }
 
     /// Like `hidingExpired`, but retires the expired versions instead of removing them.
-    package func retiringExpired(at wall: WallTime, datedSince date: WallTime?) -> Siblings {
+    public func retiringExpired(at wall: WallTime, datedSince date: WallTime?) -> Siblings {
         self.with(
             versions: self.versions.map { !$0.isEnded && $0.isExpired(at: wall, datedSince: date) ? $0.retired : $0 })
     }
 
     /// Whether an encoded record is a tombstone, or has only delete markers and retired versions.
-    package static func isEnded(_ record: ByteBuffer) -> Bool {
+    public static func isEnded(_ record: ByteBuffer) -> Bool {
         guard let summary = try? self.peek(record) else { return false }
         let count = summary.versionCount
         return count == 0
@@ -128,13 +128,13 @@ extension Siblings {
 
     /// Whether an encoded record has sibling collections that follow the `lww` merge rules. Only their join shows
     /// whether any member remains.
-    package static func awaitJoin(_ record: ByteBuffer) -> Bool {
+    public static func awaitJoin(_ record: ByteBuffer) -> Bool {
         guard let versions = try? Siblings(encoded: record).versions, versions.count > 1 else { return false }
         return versions.contains { $0.collectionKind != nil && $0.metadata.has(.lifetime) }
     }
 
     /// Whether the only version of an encoded record is a collection that has `HiddenNumbers`.
-    package static func hideNumbers(_ record: ByteBuffer) -> Bool {
+    public static func hideNumbers(_ record: ByteBuffer) -> Bool {
         Siblings(journal: record)?.versions.first.map { Lifetime($0).hasHidden } ?? false
     }
 }

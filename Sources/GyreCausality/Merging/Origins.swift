@@ -1,10 +1,10 @@
-package import GyreBase
+public import GyreBase
 import NIOCore
 
 extension Version {
     /// The dots of the writes that created this value (docs/internals/repair.md#clearing-a-bucket). A version that did
     /// not build on another one is its own origin.
-    package var origins: [Dot] {
+    public var origins: [Dot] {
         guard var field = self.metadata.control(.origin).map(ByteReader.init) else { return [self.dot] }
         var origins: [Dot] = []
         while let origin = try? VersionVector.readEntry(from: &field, after: origins.last) { origins.append(origin) }
@@ -12,7 +12,7 @@ extension Version {
     }
 
     /// A copy with the `origin` field of `put`, if that has one.
-    package func keepingOrigins(of put: Version) -> Version {
+    public func keepingOrigins(of put: Version) -> Version {
         guard let field = put.metadata.control(.origin) else { return self }
         return self.with(metadata: self.metadata.replacing([.origin], by: [(.origin, field)]), value: self.value)
     }
@@ -20,7 +20,7 @@ extension Version {
 
 extension VersionMetadata {
     /// A copy for a put that builds on `versions`, and that `Heads.prepare` will not complete.
-    package func inheritingOrigins(of versions: [Version], at now: WallTime) -> VersionMetadata {
+    public func inheritingOrigins(of versions: [Version], at now: WallTime) -> VersionMetadata {
         let heads = Heads(versions, at: now)
         return heads.exists ? self.replacing([.origin], by: [(.origin, heads.originField)]) : self
     }

@@ -1,25 +1,25 @@
-package import NIOCore
+public import NIOCore
 
 /// A large string in pages of equal size. Copies share their pages, so changing a copy duplicates only the pages that
 /// are written.
-package struct PagedString: Sendable {
+public struct PagedString: Sendable {
     /// The size of each page.
-    package static let pageBytes = 16 << 10
+    public static let pageBytes = 16 << 10
     private static let zeros = ByteBuffer(repeating: 0, count: Self.pageBytes)
 
     /// The last page is padded with zeros.
     private var pages: [ByteBuffer] = []
     /// The length in bytes.
-    package private(set) var count = 0
+    public private(set) var count = 0
 
     /// Copies `bytes`, so that the string does not keep the record or request alive that they are a slice of.
-    package init(_ bytes: ByteBuffer = ByteBuffer()) { self.overwrite(with: bytes, at: 0) }
+    public init(_ bytes: ByteBuffer = ByteBuffer()) { self.overwrite(with: bytes, at: 0) }
 
     /// The whole string in one buffer.
-    package var bytes: ByteBuffer { self.slice(0..<self.count) }
+    public var bytes: ByteBuffer { self.slice(0..<self.count) }
 
     /// The bytes in `range`, which must lie within the string.
-    package func slice(_ range: Range<Int>) -> ByteBuffer {
+    public func slice(_ range: Range<Int>) -> ByteBuffer {
         precondition(range.lowerBound >= 0 && range.upperBound <= self.count, "the range is outside the string")
         var result = ByteBufferAllocator().buffer(capacity: range.count)
         var offset = range.lowerBound
@@ -35,7 +35,7 @@ package struct PagedString: Sendable {
     }
 
     /// Writes `bytes` at `offset`. A shorter string is first extended with zeros, even if `bytes` is empty.
-    package mutating func overwrite(with bytes: ByteBuffer, at offset: Int) {
+    public mutating func overwrite(with bytes: ByteBuffer, at offset: Int) {
         self.count = max(self.count, offset + bytes.readableBytes)
         let pageCount = (self.count + Self.pageBytes - 1) / Self.pageBytes
         self.pages.append(contentsOf: repeatElement(Self.zeros, count: pageCount - self.pages.count))
@@ -54,7 +54,7 @@ package struct PagedString: Sendable {
 
 extension ByteBuffer {
     /// Like `PagedString.overwrite`, applied to the readable bytes.
-    package mutating func overwrite(with bytes: ByteBuffer, at offset: Int) {
+    public mutating func overwrite(with bytes: ByteBuffer, at offset: Int) {
         self.writeRepeatingByte(0, count: Swift.max(0, offset + bytes.readableBytes - self.readableBytes))
         self.setBuffer(bytes, at: self.readerIndex + offset)
     }

@@ -1,25 +1,25 @@
 import GyreBase
-package import NIOCore
+public import NIOCore
 
 /// A string, as of the last journal entry that was read (docs/internals/collections.md#large-strings).
 ///
 /// The first entry is the whole string. Each further entry has the string's length after one write, and the byte ranges
 /// that the write changed.
-package struct StringJournal: Sendable {
+public struct StringJournal: Sendable {
     /// Only a string longer than this is stored as a journal.
-    package static let thresholdBytes = 16 << 10
+    public static let thresholdBytes = 16 << 10
     /// The longest string. Entries that claim more are malformed, so raising it needs a new format.
-    package static let bytesMax = 32 << 20
+    public static let bytesMax = 32 << 20
     /// Extra journal length that is always allowed, so that a short journal is not rewritten constantly.
     private static let slackBytes = 16 << 10
 
-    package private(set) var string: PagedString
-    package private(set) var mark: JournalMark
+    public private(set) var string: PagedString
+    public private(set) var mark: JournalMark
     /// The length of the string when the journal began.
     private let firstBytes: Int
 
     /// Reads a whole journal. Returns nil for a tail, for a malformed journal and for any other version.
-    package init?(_ version: Version) {
+    public init?(_ version: Version) {
         var entries = ByteReader(version.value)
         guard version.isStringJournal, version.bytesMissing == 0, let mark = version.journal,
             let first = try? JournalEntry(decoding: &entries)
@@ -33,7 +33,7 @@ package struct StringJournal: Sendable {
 
     /// Advances to the end of `version`, which is a tail that continues this journal or any whole journal of a string.
     /// Returns nil for anything else.
-    package consuming func following(_ version: Version) -> StringJournal? {
+    public consuming func following(_ version: Version) -> StringJournal? {
         guard let mark = version.journal, let entries = version.entries(after: self.mark) else {
             return StringJournal(version)
         }
@@ -50,7 +50,7 @@ package struct StringJournal: Sendable {
     /// A journal may be an eighth longer than its string, which bounds the work of replaying it. Rewrites are then rare
     /// enough that their amortized cost is proportional to the bytes written. The limit also depends on `firstBytes`,
     /// because one write can extend the string with megabytes of zeros that the journal does not store.
-    package func entry(for changed: PagedString, ranges: [Range<Int>]) -> ByteBuffer? {
+    public func entry(for changed: PagedString, ranges: [Range<Int>]) -> ByteBuffer? {
         let merged = Self.merged(ranges)
         let journalBytesMax = min(changed.count, 2 * self.firstBytes) + changed.count / 8 + Self.slackBytes
         let room = journalBytesMax - self.mark.length
@@ -66,7 +66,7 @@ package struct StringJournal: Sendable {
     }
 
     /// Whether `value` is a well-formed entry other than the first.
-    package static func isEntry(_ value: ByteBuffer) -> Bool { (try? Self.apply(value) { _, _ in }) != nil }
+    public static func isEntry(_ value: ByteBuffer) -> Bool { (try? Self.apply(value) { _, _ in }) != nil }
 
     /// Sorts `ranges` and merges those that overlap or touch.
     private static func merged(_ ranges: [Range<Int>]) -> [Range<Int>] {
@@ -104,13 +104,13 @@ package struct StringJournal: Sendable {
 
 extension Version {
     /// Whether the version's value is the journal of a string, or a tail of such a journal.
-    package var isStringJournal: Bool { self.journal != nil && self.collectionKind == nil }
+    public var isStringJournal: Bool { self.journal != nil && self.collectionKind == nil }
 
     /// Converts a string journal to a version whose value is the whole string. Any other version is returned unchanged.
     /// Returns nil for a tail with entries and for a malformed journal.
     ///
     /// If the version's value was omitted, the result has an empty value too.
-    package var withoutStringJournal: Version? {
+    public var withoutStringJournal: Version? {
         guard self.isStringJournal else { return self }
         let metadata = self.metadata.replacing([.journal], by: [])
         guard self.value.readableBytes > 0 else { return self.with(metadata: metadata, value: self.value) }

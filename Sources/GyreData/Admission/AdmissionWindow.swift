@@ -1,19 +1,19 @@
-package import GyreBase
+public import GyreBase
 import NIOCore
 
 /// Limits how many transactions a node coordinates at once. The others wait in order, before they lock anything.
 ///
 /// Without a limit they would wait in the nodes' message queues. The delay would trigger timeouts and retries, which
 /// add more load.
-package final class AdmissionWindow {
+public final class AdmissionWindow {
     /// An admitted transaction's slot in the window.
-    package final class Ticket {
+    public final class Ticket {
         fileprivate let weight: Int
         fileprivate let admittedAt: Instant
         fileprivate weak var window: AdmissionWindow?
         fileprivate var isCounted = true
         /// Whether the transaction has locked and read its keys.
-        package var hasLocks = false
+        public var hasLocks = false
 
         fileprivate init(weight: Int, admittedAt: Instant, window: AdmissionWindow) {
             self.weight = weight
@@ -25,7 +25,7 @@ package final class AdmissionWindow {
         var sawOverload: Bool { self.window?.lastWait.map { $0 >= self.admittedAt } ?? false }
 
         /// Ends the transaction, and admits others in its place.
-        package func release(at now: Instant) {
+        public func release(at now: Instant) {
             self.end(at: now)
             self.window?.admit(at: now)
         }
@@ -40,9 +40,9 @@ package final class AdmissionWindow {
     }
 
     /// The maximum number of transactions that wait for admission.
-    package static let waitingMax = 16_384
+    public static let waitingMax = 16_384
     /// How long a transaction waits for admission.
-    package static let waitMax = TimeSpan.seconds(3)
+    public static let waitMax = TimeSpan.seconds(3)
     /// A transaction that has run for this long no longer counts against the window. It is probably waiting for a lock,
     /// a script process or a failed node, and must not delay other keys.
     private static let stalledAfter = TimeSpan.milliseconds(500)
@@ -62,13 +62,13 @@ package final class AdmissionWindow {
     private var isAdmitting = false
 
     /// Creates an empty window.
-    package init() {}
+    public init() {}
 
     /// Whether a new transaction would have to wait behind others.
-    package var hasWaiters: Bool { !self.waiting.isEmpty }
+    public var hasWaiters: Bool { !self.waiting.isEmpty }
 
     /// Calls `then` once, possibly before returning: with true when there is room, or with false to refuse.
-    package func awaitRoom(at now: Instant, then: @escaping (Bool) -> Void) {
+    public func awaitRoom(at now: Instant, then: @escaping (Bool) -> Void) {
         guard self.waiting.count < Self.waitingMax else { return then(false) }
         if !self.hasWaiters, now.since(self.lastUse) >= Self.idleAfter { self.limit.noteIdle(at: now) }
         self.waiting.append(Waiter(since: now, then: then))
@@ -76,7 +76,7 @@ package final class AdmissionWindow {
     }
 
     /// Returns one ticket for `jobCount` admitted transactions that run together on `keyCount` keys.
-    package func occupy(keyCount: Int, jobCount: Int = 1, at now: Instant) -> Ticket {
+    public func occupy(keyCount: Int, jobCount: Int = 1, at now: Instant) -> Ticket {
         let weight = min(2 + keyCount, Self.weightMax * jobCount)
         let ticket = Ticket(weight: weight, admittedAt: now, window: self)
         self.tickets.append(ticket)
@@ -87,7 +87,7 @@ package final class AdmissionWindow {
     }
 
     /// Stops counting stalled transactions, and refuses the waiting ones that have exceeded `waitMax`.
-    package func onTick(at now: Instant, hasLargeTransaction: Bool = false) {
+    public func onTick(at now: Instant, hasLargeTransaction: Bool = false) {
         // If most transactions are slow, those without locks are waiting for each other. They keep their slots for
         // longer, because admitting more transactions would prolong the wait.
         let lockTimeout = hasLargeTransaction ? Self.blockedAfter : max(Self.stalledAfter, self.limit.commonLatency * 8)

@@ -9,37 +9,37 @@ import GyreBase
 ///
 /// A layout that is blocked by cache line would gain nothing, because a whole filter is smaller than a cache line. All
 /// functions are pure and thread-safe.
-package enum BloomFilter {
+public enum BloomFilter {
     /// The name that is stored with every filter. A change of the format requires a new name.
-    package static let name: StaticString = "gyre.bloom.xxh3.v1"
+    public static let name: StaticString = "gyre.bloom.xxh3.v1"
     /// The maximum number of probes, beyond which accuracy does not improve. Gyre never writes a filter with more.
-    package static let probesMax = 30
+    public static let probesMax = 30
     /// The minimum size of a filter. Below it, false positives would be too frequent.
-    package static let bitsMin = 64
+    public static let bitsMin = 64
 
     private static let remix: UInt64 = 0x9E37_79B9_7F4A_7C15
 
     /// The number of probes that gives the fewest false positives: bits per key × ln 2, rounded.
-    package static func probes(bitsPerKey: Int) -> Int {
+    public static func probes(bitsPerKey: Int) -> Int {
         max(1, min((bitsPerKey * 693 + 500) / 1_000, self.probesMax))
     }
 
     /// The size in bytes of a filter for `keys` keys, including the byte with the number of probes.
-    package static func byteCount(keys: Int, bitsPerKey: Int) -> Int {
+    public static func byteCount(keys: Int, bitsPerKey: Int) -> Int {
         (max(keys * bitsPerKey, self.bitsMin) + 7) / 8 + 1
     }
 
     /// Hashes a key for `insert` and `mayContain`.
-    package static func hash(_ key: UnsafeRawBufferPointer) -> UInt64 { StableHash.xxh3(key) }
+    public static func hash(_ key: UnsafeRawBufferPointer) -> UInt64 { StableHash.xxh3(key) }
 
     /// Writes the number of probes into `filter`, which must be zeroed.
-    package static func prepare(_ filter: UnsafeMutableRawBufferPointer, probes: Int) {
+    public static func prepare(_ filter: UnsafeMutableRawBufferPointer, probes: Int) {
         precondition(filter.count >= 2, "filter of \(filter.count) bytes")
         filter[filter.count - 1] = UInt8(truncatingIfNeeded: probes)
     }
 
     /// Adds a key to a prepared filter.
-    package static func insert(_ hash: UInt64, into filter: UnsafeMutableRawBufferPointer) {
+    public static func insert(_ hash: UInt64, into filter: UnsafeMutableRawBufferPointer) {
         let bits = UInt64(filter.count - 1) * 8
         var mixed = hash
         for _ in 0..<filter[filter.count - 1] {
@@ -50,7 +50,7 @@ package enum BloomFilter {
     }
 
     /// Returns false if the key was certainly not inserted. Returns true if `filter` is not a valid filter.
-    package static func mayContain(_ hash: UInt64, in filter: UnsafeRawBufferPointer) -> Bool {
+    public static func mayContain(_ hash: UInt64, in filter: UnsafeRawBufferPointer) -> Bool {
         // Above 2^32 bits the range reduction below would overflow; LevelDB's filters cover 2 KiB of data each.
         guard filter.count >= 2, filter.count <= 1 << 28 else { return true }
         let probes = filter[filter.count - 1]

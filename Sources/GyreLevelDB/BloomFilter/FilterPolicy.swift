@@ -4,14 +4,14 @@ import GyreBase
 import Synchronization
 
 /// Statistics of the Bloom filters.
-package struct FilterFigures: Hashable, Sendable {
+public struct FilterFigures: Hashable, Sendable {
     /// The number of filter checks since the store was opened.
-    package let checks: UInt64
+    public let checks: UInt64
     /// Checks that ruled the key out. Each of them saved the read of a data block.
-    package let negatives: UInt64
+    public let negatives: UInt64
     /// Checks that reported a possible match for a key that was absent. This is an estimate, because concurrent lookups
     /// may count each other's checks.
-    package let falsePositives: UInt64
+    public let falsePositives: UInt64
 }
 
 /// Adapts `BloomFilter` to LevelDB's filter policy interface, and counts the checks.

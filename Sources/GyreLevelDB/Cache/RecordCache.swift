@@ -5,11 +5,11 @@ import NIOCore
 import Synchronization
 
 /// Statistics of the record cache since the store was opened.
-package struct CacheFigures: Sendable {
+public struct CacheFigures: Sendable {
     /// Reads that the cache answered.
-    package var hits: UInt64 = 0
+    public var hits: UInt64 = 0
     /// Reads that went to LevelDB.
-    package var misses: UInt64 = 0
+    public var misses: UInt64 = 0
 }
 
 /// Caches the most recently written or read records, so that most lookups by the writer and by readers bypass LevelDB.

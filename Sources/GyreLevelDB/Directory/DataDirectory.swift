@@ -1,10 +1,10 @@
 import Glibc
-package import GyreBase
-package import GyreStorage
-package import GyreSystem
+public import GyreBase
+public import GyreStorage
+public import GyreSystem
 
 /// Where the identity of an opened directory came from. Every case except `kept` should be logged.
-package enum IdentityOrigin: Hashable, Sendable {
+public enum IdentityOrigin: Hashable, Sendable {
     /// Read from `identity.json`.
     case kept
     /// The directory is new.
@@ -21,21 +21,21 @@ package enum IdentityOrigin: Hashable, Sendable {
 ///
 /// The directory stays locked until the last reference is released. All changes go through a descriptor of the directory,
 /// so they cannot reach another one that has taken its path.
-package final class DataDirectory: Sendable {
+public final class DataDirectory: Sendable {
     /// The path by which the directory was opened, for messages.
-    package let path: String
+    public let path: String
     /// The identity of the node that owns the directory.
-    package let identity: NodeIdentity
-    package let origin: IdentityOrigin
+    public let identity: NodeIdentity
+    public let origin: IdentityOrigin
     /// The path to which a store was moved because it was damaged or an outdated copy, or nil if none was moved.
-    package let storeSetAside: String?
+    public let storeSetAside: String?
     /// What was done to the store before it was opened.
-    package let repairs: [StoreRepairEvent]
-    package let engine: LevelDBEngine
+    public let repairs: [StoreRepairEvent]
+    public let engine: LevelDBEngine
     let identityFile: IdentityFile
     private let lock: DirectoryLock
 
-    package var pinned: PinnedDirectory { self.lock.directory }
+    public var pinned: PinnedDirectory { self.lock.directory }
     private var store: String { self.pinned.path + "/store" }
 
     /// Opens the directory, or creates it on first use.
@@ -45,7 +45,7 @@ package final class DataDirectory: Sendable {
     ///
     /// If only `identity.json` is missing, `recoverIdentity` receives the store's owner and records. It returns the
     /// identity to continue with, or nil if a new identity must take over the store.
-    package init(
+    public init(
         path: String, cluster: String, name: String, options: LevelDBOptions,
         recoverIdentity: (NodeID, RecoveredState) -> NodeIdentity? = { _, _ in nil }
     ) throws(DataDirectoryError) {
@@ -202,16 +202,16 @@ package final class DataDirectory: Sendable {
 
     /// Marks the store as restored from an older copy. The next start moves it aside and proceeds as if the store had
     /// been lost.
-    package func noteStoreWasPutBack() throws(DataDirectoryError) { try Self.write(.putBack, in: self.store) }
+    public func noteStoreWasPutBack() throws(DataDirectoryError) { try Self.write(.putBack, in: self.store) }
 
     /// Whether `noteStoreIsBehind` was called for this store, and nothing has been decided since.
-    package var isBehind: Bool { StoreNotes(store: self.store).has(.behind) }
+    public var isBehind: Bool { StoreNotes(store: self.store).has(.behind) }
 
     /// Records that the store is an outdated copy.
-    package func noteStoreIsBehind() throws(DataDirectoryError) { try Self.write(.behind, in: self.store) }
+    public func noteStoreIsBehind() throws(DataDirectoryError) { try Self.write(.behind, in: self.store) }
 
     /// Makes the next start keep the store although it is an outdated copy.
-    package func noteStoreIsKept() throws(DataDirectoryError) { try Self.write(.keepOutdated, in: self.store) }
+    public func noteStoreIsKept() throws(DataDirectoryError) { try Self.write(.keepOutdated, in: self.store) }
 
     static func write(_ note: StoreNotes.Name, in store: String) throws(DataDirectoryError) {
         do throws(FileError) { try StoreNotes(store: store).write(note) } catch {
@@ -220,7 +220,7 @@ package final class DataDirectory: Sendable {
     }
 
     /// Updates `identity.json` for the next start.
-    package func note(_ change: (inout NodeIdentity) -> Void) throws(DataDirectoryError) {
+    public func note(_ change: (inout NodeIdentity) -> Void) throws(DataDirectoryError) {
         try self.identityFile.update(change)
     }
 
@@ -254,7 +254,7 @@ package final class DataDirectory: Sendable {
 
     /// The identity in the directory `path`, without opening it. Nil if there is none or it is unreadable, which opening
     /// the directory reports.
-    package static func storedIdentity(in path: String) -> NodeIdentity? {
+    public static func storedIdentity(in path: String) -> NodeIdentity? {
         try? IdentityFile.read(in: path)
     }
 }

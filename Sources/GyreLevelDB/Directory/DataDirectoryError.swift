@@ -1,5 +1,5 @@
 /// Why a data directory cannot be used. Each description includes a remedy.
-package enum DataDirectoryError: Error, Equatable, CustomStringConvertible {
+public enum DataDirectoryError: Error, Equatable, CustomStringConvertible {
     /// The path exists but is not a directory.
     case notDirectory(path: String)
     /// The directory cannot be created, read or written.
@@ -18,7 +18,7 @@ package enum DataDirectoryError: Error, Equatable, CustomStringConvertible {
     /// The store cannot be opened.
     case store(StoreOpenError)
 
-    package var description: String {
+    public var description: String {
         switch self {
         case .notDirectory(let path):
             "\(path) is not a directory; choose another path with --data"

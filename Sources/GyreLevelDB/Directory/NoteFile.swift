@@ -2,7 +2,7 @@ import Glibc
 import GyreSystem
 
 /// A small file in a data directory that the store does not depend on. Reads and writes block.
-package struct NoteFile: Sendable {
+public struct NoteFile: Sendable {
     private static let bytesMax = 64 << 10
 
     private let name: String
@@ -11,27 +11,27 @@ package struct NoteFile: Sendable {
     private var file: String { "\(self.directory.path)/\(self.name)" }
 
     /// The path of the file, for a message.
-    package var path: String { PinnedDirectory.realPaths(in: self.file) }
+    public var path: String { PinnedDirectory.realPaths(in: self.file) }
 
     /// Refers to the file `name` in `directory`. The file need not exist.
-    package init(_ name: String, in directory: DataDirectory) {
+    public init(_ name: String, in directory: DataDirectory) {
         self.name = name
         self.directory = directory.pinned
     }
 
     /// Reads a file in a directory that is not open. Returns nil if the file does not exist.
-    package static func read(_ name: String, inDirectory path: String) throws -> [UInt8]? {
+    public static func read(_ name: String, inDirectory path: String) throws -> [UInt8]? {
         try Files.read("\(path)/\(name)", bytesMax: Self.bytesMax)
     }
 
     /// Deletes the file if that is possible.
-    package func remove() { unlink(self.file) }
+    public func remove() { unlink(self.file) }
 
     /// Returns the contents, or nil if the file does not exist.
-    package func read() throws -> [UInt8]? { try Files.read(self.file, bytesMax: Self.bytesMax) }
+    public func read() throws -> [UInt8]? { try Files.read(self.file, bytesMax: Self.bytesMax) }
 
     /// Replaces the file atomically. A power failure leaves either the old or the new contents.
-    package func replace(with bytes: [UInt8]) throws {
+    public func replace(with bytes: [UInt8]) throws {
         try AtomicFile.write(bytes, to: self.file, mode: 0o644)
     }
 }

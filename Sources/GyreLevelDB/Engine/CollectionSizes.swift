@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
 import GyreStorage
 import NIOCore
@@ -9,7 +9,7 @@ import Synchronization
 /// The size of the record is not sufficient: a journal also contains removed members, and the limit counts short
 /// members as larger than they are on disk. Reading a collection takes up to a second, so the `gyre-space` thread does
 /// it. Sendable: a lock protects the state.
-package final class CollectionSizes: Sendable {
+public final class CollectionSizes: Sendable {
     private struct Entry {
         /// The size of the collection's record. A change in this size shows that the collection has changed.
         var recordBytes: Int
@@ -30,7 +30,7 @@ package final class CollectionSizes: Sendable {
     }
 
     /// The maximum ratio of a collection's measured size to the size of its record.
-    package static let factorMost = 4
+    public static let factorMost = 4
     /// After this many nanoseconds, a changed collection is measured again even if it was far below the limit.
     private static let ageMost: Int64 = 60_000_000_000
     /// The pause after a measurement, as a multiple of the time that it took.
@@ -40,7 +40,7 @@ package final class CollectionSizes: Sendable {
 
     /// Replaces the watched collections with `wanted`, which maps names to record sizes. Returns the collections that
     /// have been measured at `bytesLeast` or more.
-    package func watch(_ wanted: [ObjectName: Int], bytesLeast: Int) -> Set<ObjectName> {
+    public func watch(_ wanted: [ObjectName: Int], bytesLeast: Int) -> Set<ObjectName> {
         self.state.withLock { state in
             state.bytesLeast = bytesLeast
             state.entries = state.entries.filter { wanted[$0.key] != nil }

@@ -1,11 +1,11 @@
-package import GyreBase
-package import GyreStorage
+public import GyreBase
+public import GyreStorage
 import GyreSystem
-package import NIOCore
+public import NIOCore
 import Synchronization
 
 /// Why a store could not be opened. Each description includes a remedy.
-package enum StoreOpenError: Error, Equatable, CustomStringConvertible {
+public enum StoreOpenError: Error, Equatable, CustomStringConvertible {
     /// LevelDB cannot open the store, for example because its files are corrupt.
     case store(StorageFailure)
     /// One of the node's metadata records is unreadable, so the node cannot safely issue dots from this store.
@@ -25,7 +25,7 @@ package enum StoreOpenError: Error, Equatable, CustomStringConvertible {
         }
     }
 
-    package var description: String {
+    public var description: String {
         let advice = StorageFailure.refillAdvice
         return switch self {
         case .store(let failure): "\(failure); \(failure.advice)"
@@ -41,12 +41,12 @@ package enum StoreOpenError: Error, Equatable, CustomStringConvertible {
 /// The storage engine on LevelDB. Any thread may read, but only the `CommitWriter` writes.
 ///
 /// Sendable: LevelDB is thread-safe, and the mutable state here is atomic.
-package final class LevelDBEngine: Sendable {
-    package let options: LevelDBOptions
+public final class LevelDBEngine: Sendable {
+    public let options: LevelDBOptions
     /// The state that the node recovers from this store before its first input.
-    package let recovered: RecoveredState
+    public let recovered: RecoveredState
     /// Measures the collections that may be near their size limit.
-    package let collectionSizes = CollectionSizes()
+    public let collectionSizes = CollectionSizes()
     let database: LevelDB
     let counters = EngineCounters()
     let lookupPace = LookupPace()
@@ -57,12 +57,12 @@ package final class LevelDBEngine: Sendable {
     let treeLog: TreeLog?
     /// The bytes that were truncated from the log at startup, because the previous process left a write incomplete.
     /// Usually zero.
-    package var bytesCutOff: Int { self.database.bytesCutOff }
+    public var bytesCutOff: Int { self.database.bytesCutOff }
     private var path: String { self.database.path }
     private let scrubNanoseconds: Atomic<Int64>
 
     /// The time in which all files are verified once, in nanoseconds. Thread-safe.
-    package var scrubPeriod: Int64 {
+    public var scrubPeriod: Int64 {
         get { self.scrubNanoseconds.load(ordering: .relaxed) }
         set { self.scrubNanoseconds.store(newValue, ordering: .relaxed) }
     }
@@ -70,7 +70,7 @@ package final class LevelDBEngine: Sendable {
     /// The disk space that is available to this process, or nil if it cannot be determined. The output of a running
     /// compaction counts as free, up to `DiskRoom.compactionBytes`. Otherwise each compaction would make the disk seem
     /// full.
-    package var room: DiskRoom? {
+    public var room: DiskRoom? {
         let merged = self.database.mergedBytes
         guard let (free, size) = Files.room(self.path) else { return nil }
         let reserved = DiskRoom(freeBytes: free, sizeBytes: size).compactionBytes
@@ -81,7 +81,7 @@ package final class LevelDBEngine: Sendable {
     ///
     /// With `adopting`, it also opens the store of another node. The caller must then either use that node's identity
     /// or call `transfer(to:)`. With `maySalvage`, it throws if it meets any damage.
-    package init(
+    public init(
         path: String, owner: NodeID, adopting: Bool = false, maySalvage: Bool = false, options: LevelDBOptions
     ) throws(StoreOpenError) {
         self.options = options
@@ -143,7 +143,7 @@ package final class LevelDBEngine: Sendable {
     }
 
     /// Whether a table is known to be damaged, which a salvage at the next start can repair.
-    package var hasDamagedTables: Bool { !self.database.damagedTables.isEmpty }
+    public var hasDamagedTables: Bool { !self.database.damagedTables.isEmpty }
 
     /// Makes writes fail instead of waiting when the disk is full, so that the store can be closed. Thread-safe.
     func stopWaiting() {
@@ -155,7 +155,7 @@ package final class LevelDBEngine: Sendable {
 
     /// Reads an object from LevelDB on the calling thread, bypassing the record cache. It may block on the disk, and it
     /// sees every acknowledged write. Throws on an I/O error.
-    package func read(_ name: ObjectName, _ depth: ReadDepth) throws(StorageFailure) -> StorageOutcome {
+    public func read(_ name: ObjectName, _ depth: ReadDepth) throws(StorageFailure) -> StorageOutcome {
         var scratch = ByteBuffer()
         let stored = try self.storedRecord(RecordPlace(name), scratch: &scratch)
         return try self.outcome(ofReading: stored, of: name, depth)
@@ -163,18 +163,18 @@ package final class LevelDBEngine: Sendable {
 
     /// Answers a read from the record cache, or returns nil on a miss. Any thread may call this. It waits only for the
     /// lock of `RecordCache`, which is never held across an explicit system call.
-    package func cachedOutcome(_ name: ObjectName, _ depth: ReadDepth) -> CachedRead? {
+    public func cachedOutcome(_ name: ObjectName, _ depth: ReadDepth) -> CachedRead? {
         self.cache.outcome(name, depth)
     }
 
     /// Copies a whole cached record into `buffer`, reusing its memory. Returns false on a cache miss.
-    package func copyCached(_ name: ObjectName, into buffer: inout ByteBuffer) -> Bool {
+    public func copyCached(_ name: ObjectName, into buffer: inout ByteBuffer) -> Bool {
         self.cache.copy(name, into: &buffer)
     }
 
     /// Returns true if no record is stored under `name`, and false if there is one or the lookup fails. It may block on
     /// the disk. The result is added to the cache unless the record is large.
-    package func lacksRecord(of name: ObjectName) -> Bool {
+    public func lacksRecord(of name: ObjectName) -> Bool {
         var scratch = ByteBuffer()
         // An error is left to the ordinary read that follows.
         guard case .absent? = try? self.readThrough(name, .digest, scratch: &scratch, isOneOfMany: true) else {
@@ -213,7 +213,7 @@ package final class LevelDBEngine: Sendable {
     }
 
     /// Like `read`, but returns the record as it is stored. `scratch` is reused for the storage key.
-    package func storedRecord(_ place: RecordPlace, scratch: inout ByteBuffer) throws(StorageFailure) -> StoredRecord {
+    public func storedRecord(_ place: RecordPlace, scratch: inout ByteBuffer) throws(StorageFailure) -> StoredRecord {
         try self.storedRecord(place, scratch: &scratch, bytesMax: .max) ?? .corrupt
     }
 
@@ -283,10 +283,10 @@ package final class LevelDBEngine: Sendable {
     // MARK: - Figures
 
     /// The number of objects with at least one value.
-    package var keyCount: UInt64 { self.counters.keys.load(ordering: .relaxed) }
+    public var keyCount: UInt64 { self.counters.keys.load(ordering: .relaxed) }
 
     /// The current statistics. This scans the directory to add up the file sizes.
-    package var figures: StorageFigures {
+    public var figures: StorageFigures {
         var figures = StorageFigures()
         figures.keys = self.keyCount
         figures.tombstones = self.counters.tombstones.load(ordering: .relaxed)
@@ -303,7 +303,7 @@ package final class LevelDBEngine: Sendable {
     }
 
     /// Bloom filter statistics since the store was opened. They are zero unless Gyre's own filter is in use.
-    package var filterFigures: FilterFigures {
+    public var filterFigures: FilterFigures {
         FilterFigures(
             checks: self.database.filter?.checks.load(ordering: .relaxed) ?? 0,
             negatives: self.database.filter?.negatives.load(ordering: .relaxed) ?? 0,
@@ -311,25 +311,25 @@ package final class LevelDBEngine: Sendable {
     }
 
     /// Record cache statistics since the store was opened.
-    package var cacheFigures: CacheFigures { self.cache.figures }
+    public var cacheFigures: CacheFigures { self.cache.figures }
 
     /// LevelDB's most recent corruption message, or nil if it has found no corruption.
-    package var damage: String? { self.counters.damage }
+    public var damage: String? { self.counters.damage }
 
     /// Whether a deleted file has yet to be written again.
-    package var hasUnsavedFile: Bool { self.counters.hasUnsavedFile.load(ordering: .relaxed) }
+    public var hasUnsavedFile: Bool { self.counters.hasUnsavedFile.load(ordering: .relaxed) }
 
     /// The number of `damaged-N` directories beside the store, as of the last check.
-    package var setAsideCount: Int { self.counters.setAsideCount.load(ordering: .relaxed) }
+    public var setAsideCount: Int { self.counters.setAsideCount.load(ordering: .relaxed) }
 
     /// Group commit statistics since the store was opened.
-    package var commitFigures: CommitFigures { self.counters.commitFigures }
+    public var commitFigures: CommitFigures { self.counters.commitFigures }
 
     /// LevelDB's human-readable statistics of its levels.
-    package var levelStatistics: String { self.database.property("leveldb.stats") ?? "" }
+    public var levelStatistics: String { self.database.property("leveldb.stats") ?? "" }
 
     /// Rewrites all tables; blocks until done. For tests and measurements.
-    package func compact() { self.database.compact() }
+    public func compact() { self.database.compact() }
 
     private var maybes: UInt64 {
         guard let filter = self.database.filter else { return 0 }

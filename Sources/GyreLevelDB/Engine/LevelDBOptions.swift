@@ -3,7 +3,7 @@ import GyreStorage
 import GyreSystem
 
 /// Which failures an acknowledged write survives.
-package enum Durability: String, Sendable, CaseIterable {
+public enum Durability: String, Sendable, CaseIterable {
     /// The write is synced before it is acknowledged, so it survives a power failure.
     case always
     /// The write survives a killed process, and is synced within `LevelDBOptions.syncIntervalMilliseconds`.
@@ -13,7 +13,7 @@ package enum Durability: String, Sendable, CaseIterable {
 }
 
 /// Which Bloom filter the tables carry.
-package enum FilterChoice: Hashable, Sendable {
+public enum FilterChoice: Hashable, Sendable {
     /// Gyre's own filter over XXH3, which keeps statistics.
     case custom(bitsPerKey: Int)
     /// LevelDB's filter, for comparison. It keeps no statistics.
@@ -23,56 +23,56 @@ package enum FilterChoice: Hashable, Sendable {
 }
 
 /// The settings of one LevelDB store. The defaults performed best in measurements (docs/internals/storage.md).
-package struct LevelDBOptions: Sendable {
+public struct LevelDBOptions: Sendable {
     /// The maximum number of files that LevelDB keeps open.
     private static let openFilesLimit = 50_000
 
-    package var durability = Durability.always
+    public var durability = Durability.always
     /// Whether a crash can lose dots that other nodes have seen.
     var mayForgetDots: Bool { self.durability != .always }
     /// With `interval`, the longest time between a write and its sync.
-    package var syncIntervalMilliseconds = 100
+    public var syncIntervalMilliseconds = 100
     /// Writes are sorted in memory up to this many bytes before they become a table.
     ///
     /// A larger buffer causes more CPU cache misses per write, and a smaller one more compactions.
-    package var writeBufferBytes = 8 << 20
+    public var writeBufferBytes = 8 << 20
     /// The log is preallocated in steps of this many bytes, so that an fsync writes no metadata. Zero disables
     /// preallocation, which helps only if every commit is synced.
     ///
     /// The zeros are really written, because the first write to a merely reserved block also changes the file's
     /// metadata. `O_DIRECT` would save CPU time, but does not make writes faster under load.
-    package var logStepBytes = 1 << 20
+    public var logStepBytes = 1 << 20
     /// The size in bytes of the cache of recently written or read records. Zero disables it.
-    package var recordCacheBytes = 24 << 20
+    public var recordCacheBytes = 24 << 20
     /// The size of the cache for records that are too large for the record cache. They stay only while they are being
     /// read.
-    package var largeCacheBytes = 0
+    public var largeCacheBytes = 0
     /// Tables are split at this size. It exceeds LevelDB's default of 2 MiB, so fewer files are open.
-    package var tableBytes = 8 << 20
+    public var tableBytes = 8 << 20
     /// The size of a data block, the unit in which tables are read and checksummed.
-    package var blockBytes = 2 << 10
+    public var blockBytes = 2 << 10
     /// The number of tables whose index and filter are kept in memory.
-    package var openFilesMax = 500
+    public var openFilesMax = 500
     /// The number of tables that keep a file descriptor. The others are opened for each read.
-    package var tableDescriptorsMax = 500
+    public var tableDescriptorsMax = 500
     /// The data directory that contains the store, if there is one.
     var dataDirectory: PinnedDirectory?
     /// The path of a file that may be deleted when the disk is full, or an empty string.
     var spareFile: String { self.dataDirectory.map { $0.path + "/spare" } ?? "" }
     /// The time in which all files are read and verified once, in nanoseconds.
-    package var scrubPeriod: Int64 = 86_400_000_000_000
+    public var scrubPeriod: Int64 = 86_400_000_000_000
     /// Whether the space in value files is freed by rewriting them. By default this is done on btrfs.
     var rewritesValueFiles: Bool?
     /// Whether blocks are compressed with Snappy.
     ///
     /// Snappy makes no clear difference in speed, and values are often compressed already.
-    package var isCompressed = false
+    public var isCompressed = false
     /// The Bloom filter. After a change, existing tables stay readable but their filters are ignored.
-    package var filter = FilterChoice.custom(bitsPerKey: 10)
+    public var filter = FilterChoice.custom(bitsPerKey: 10)
     /// The maximum number of queued and running requests. Further requests are refused (`StorageThreads.Admission`).
-    package var queueMax = 65_536
+    public var queueMax = 65_536
     /// The maximum number of requests in a group commit, so that one commit does not delay the others.
-    package var commitMax = 4_096
+    public var commitMax = 4_096
     /// A commit accepts no further requests once its records reach this size. A whole commit goes into one table.
     var commitBytesMax = CommitWriter.commitBytesMax
     /// Whether the writer pauses while tables pile up in level 0. This is set on small disks, where tables are small
@@ -81,29 +81,29 @@ package struct LevelDBOptions: Sendable {
     var waitsForMerges = false
 
     /// Larger records are stored in value files.
-    package var storeBytesMax = ObjectRecord.largeBytes
+    public var storeBytesMax = ObjectRecord.largeBytes
 
     /// A request is *long* if it reads, writes or removes more than this many bytes of a record. Separate threads do
     /// that work, so that it does not delay the writer or the reader.
-    package var shortBytesMax = 2 << 20
+    public var shortBytesMax = 2 << 20
 
     /// The maximum total size of the keys and values of all hints. Further hints are refused.
-    package var hintBytesMax: UInt64 = 1 << 30
+    public var hintBytesMax: UInt64 = 1 << 30
 
     /// Whether changes are logged for the Merkle trees. The owner must then take checkpoints, which trim the log.
-    package var logsTreeChanges = false
+    public var logsTreeChanges = false
     /// Whether damaged tables are salvaged when the data directory is opened.
-    package var repairsItself = true
+    public var repairsItself = true
     /// Whether closing the store empties its log, so that the loss of that file loses nothing.
-    package var flushesAtClose = false
+    public var flushesAtClose = false
     /// Called after each step of a salvage, for tests.
-    package var onSalvageStep: @Sendable (SalvageStep) -> Void = { _ in }
+    public var onSalvageStep: @Sendable (SalvageStep) -> Void = { _ in }
 
     /// The effective preallocation step. Preallocation gains nothing if syncs are rare.
     var logStep: Int { self.durability == .always ? self.logStepBytes : 0 }
 
     /// Divides the `--cache` setting among the caches. Memory is used only as they fill.
-    package mutating func share(cacheBytes: Int) {
+    public mutating func share(cacheBytes: Int) {
         self.recordCacheBytes = cacheBytes / 4
         self.largeCacheBytes = min(256 << 20, cacheBytes / 8)
         // The index and the filter take about 45 bytes per block.
@@ -122,5 +122,5 @@ package struct LevelDBOptions: Sendable {
         self.waitsForMerges = true
     }
 
-    package init() {}
+    public init() {}
 }

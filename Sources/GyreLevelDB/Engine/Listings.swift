@@ -1,5 +1,5 @@
-package import GyreBase
-package import GyreStorage
+public import GyreBase
+public import GyreStorage
 import NIOCore
 import Synchronization
 
@@ -18,7 +18,7 @@ struct ListingLimits {
 extension LevelDBEngine {
     /// Lists the objects of `range` in storage order, up to its limits. It blocks on disk reads and does not fill the
     /// block cache. `onRecord` receives each readable record in full. Returns nil if the scan encounters corruption.
-    package func list(
+    public func list(
         _ range: ObjectRange, onRecord: (ObjectName, ObjectRecord) -> Void = { _, _ in }
     ) throws(StorageFailure) -> ObjectPage? {
         guard case .listed(let page)? = try self.list(range, within: ListingLimits(), onRecord: onRecord) else {

@@ -1,5 +1,5 @@
 import Glibc
-package import GyreStorage
+public import GyreStorage
 
 extension StorageFailure {
     /// What to do about a store that is damaged.
@@ -10,13 +10,13 @@ extension StorageFailure {
     static let displaced = StorageFailure("the data directory or its store was moved, deleted or covered by a mount")
 
     /// Whether a file of the store is damaged, as opposed to inaccessible.
-    package var isCorruption: Bool {
+    public var isCorruption: Bool {
         self.description.contains("Corruption") || self.description.contains("is corrupt")
     }
 
     /// The remedy for this failure. Only corruption calls for moving the store away. The cause is matched in the
     /// message, because LevelDB reports errors only as text.
-    package var advice: String {
+    public var advice: String {
         func names(_ codes: Int32...) -> Bool {
             codes.contains { self.description.contains(String(cString: strerror($0))) }
         }

@@ -1,7 +1,7 @@
 import Dispatch
 import Glibc
 import GyreBase
-package import GyreStorage
+public import GyreStorage
 import NIOCore
 import Synchronization
 
@@ -13,9 +13,9 @@ import Synchronization
 /// in batches on the storage threads, so the caller must hop back to its loop.
 ///
 /// Sendable: the queues have locks, and everything else is atomic or immutable.
-package final class StorageThreads: Sendable {
+public final class StorageThreads: Sendable {
     /// The result of `submit`.
-    package enum Admission: Equatable, Sendable {
+    public enum Admission: Equatable, Sendable {
         /// Each request will be answered, unless the store fails first.
         case queued
         /// Only the first `taken` requests were accepted, because at most `queueMax` may be unanswered. Submit the
@@ -25,7 +25,7 @@ package final class StorageThreads: Sendable {
         case stopped
 
         /// How many of `count` requests need not be submitted again.
-        package func taken(of count: Int) -> Int {
+        public func taken(of count: Int) -> Int {
             switch self {
             case .queued: count
             case .full(let taken, _): taken
@@ -35,7 +35,7 @@ package final class StorageThreads: Sendable {
     }
 
     /// The store; its reads and scans may be called from any thread.
-    package let engine: LevelDBEngine
+    public let engine: LevelDBEngine
     private let directory: DataDirectory?
     private let writes = Mailbox()
     private let reads = Mailbox()
@@ -72,7 +72,7 @@ package final class StorageThreads: Sendable {
     ///
     /// `mayRead` provides backpressure. It receives the bytes of the records that were just delivered. While it returns
     /// false, reads pause and it is polled with zero.
-    package init(
+    public init(
         _ engine: LevelDBEngine, in directory: DataDirectory? = nil,
         mayRead: @escaping @Sendable (Int) -> Bool = { _ in true },
         onAlarm: @escaping @Sendable (StoreAlarm) -> Void = { _ in },
@@ -99,7 +99,7 @@ package final class StorageThreads: Sendable {
 
     /// Queues as many of `requests` as fit, from the start of the array. If it were all or nothing, a caller could
     /// accumulate more requests than would ever fit. Writes to one object are served in the order of submission.
-    package func submit(_ requests: [StorageRequest]) -> Admission {
+    public func submit(_ requests: [StorageRequest]) -> Admission {
         guard !requests.isEmpty else { return .queued }
         if self.hasFailed.load(ordering: .relaxed) { return .stopped }
         let queueMax = self.engine.options.queueMax
@@ -123,7 +123,7 @@ package final class StorageThreads: Sendable {
 
     /// Serves the queued requests, syncs, and joins the threads. It is idempotent and must not be called from a storage
     /// thread. The database closes when the last reference to `engine` is released.
-    package func close() {
+    public func close() {
         self.isClosing.store(true, ordering: .relaxed)
         self.engine.stopWaiting()
         self.engine.views.closeAll()

@@ -1,43 +1,43 @@
 import FoundationEssentials
-package import GyreBase
+public import GyreBase
 
 /// The two numbers that determine the placement of every key.
-package struct RingNumbers: Hashable, Sendable {
+public struct RingNumbers: Hashable, Sendable {
     /// The number of replicas, N.
-    package let replicas: UInt64
+    public let replicas: UInt64
     /// The number of partitions, Q.
-    package let partitions: UInt64
+    public let partitions: UInt64
 
-    package init(replicas: UInt64, partitions: UInt64) {
+    public init(replicas: UInt64, partitions: UInt64) {
         self.replicas = replicas
         self.partitions = partitions
     }
 }
 
 /// The identity of the node that owns a data directory, as stored in `DATA/identity.json`.
-package struct NodeIdentity: Hashable, Sendable {
+public struct NodeIdentity: Hashable, Sendable {
     /// Generated randomly when the directory was created.
-    package let node: NodeID
+    public let node: NodeID
     /// The name of the node's cluster, which never changes.
-    package let cluster: String
+    public let cluster: String
     /// The human-readable name of the node.
-    package var name: String
+    public var name: String
     /// The identity that this node replaced after a disk loss, if any.
-    package var replaces: NodeID?
+    public var replaces: NodeID?
     /// True until a store has been opened under this identity.
-    package var isPending: Bool
+    public var isPending: Bool
     /// The format that a program must support to open the directory.
-    package var format = FormatVersion.previous
+    public var format = FormatVersion.previous
     /// The N and Q by which the stored keys are placed. Nil until a version of Gyre that records them has opened the
     /// directory. Once the ring specifies N, the N here follows the ring.
-    package var numbers: RingNumbers?
+    public var numbers: RingNumbers?
     /// The ID of the node's cluster. Nil until the node has founded or joined a cluster that has an ID.
-    package var clusterID: ClusterID?
+    public var clusterID: ClusterID?
 
     /// The maximum size of a valid `identity.json`.
-    package static let fileBytesMax = 4_096
+    public static let fileBytesMax = 4_096
 
-    package init(node: NodeID, cluster: String, name: String, replaces: NodeID? = nil, isPending: Bool = false) {
+    public init(node: NodeID, cluster: String, name: String, replaces: NodeID? = nil, isPending: Bool = false) {
         self.replaces = replaces
         self.isPending = isPending
         self.node = node
@@ -47,19 +47,19 @@ package struct NodeIdentity: Hashable, Sendable {
 
     /// Raises the format of a directory that an earlier release has left, so that only the previous release and later
     /// ones open it.
-    package mutating func migrate() { self.format = max(self.format, .previous) }
+    public mutating func migrate() { self.format = max(self.format, .previous) }
 
     /// Whether a later version of Gyre has written the directory.
-    package var isOfLaterVersion: Bool { self.format > .current }
+    public var isOfLaterVersion: Bool { self.format > .current }
 
     /// Whether the directory has a format that this release does not run on.
-    package var needsMigration: Bool { self.format < .previous }
+    public var needsMigration: Bool { self.format < .previous }
 }
 
 /// The file `identity.json`.
 extension NodeIdentity {
     /// Why a file is not a valid identity.
-    package enum ParseError: Error, Equatable {
+    public enum ParseError: Error, Equatable {
         /// The file is not a JSON object, or a field is missing or invalid.
         case malformed(String)
         /// Written by a later version of Gyre.
@@ -85,7 +85,7 @@ extension NodeIdentity {
     }
 
     /// The contents of the file: one JSON object on one line.
-    package var json: [UInt8] {
+    public var json: [UInt8] {
         let fields = Fields(
             formatVersion: self.format.rawValue, node: self.node.description, cluster: self.cluster, name: self.name,
             replaces: self.replaces?.description, pending: self.isPending ? 1 : nil, replicas: self.numbers?.replicas,
@@ -98,7 +98,7 @@ extension NodeIdentity {
     }
 
     /// Parses the file, ignoring unknown fields.
-    package init(json: [UInt8]) throws(ParseError) {
+    public init(json: [UInt8]) throws(ParseError) {
         let version = try Self.decode(Header.self, from: json).formatVersion
         guard version <= FormatVersion.current.rawValue else { throw .newerFormat(version) }
         let fields = try Self.decode(Fields.self, from: json)

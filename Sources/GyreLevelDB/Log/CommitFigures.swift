@@ -1,38 +1,38 @@
-package import GyreBase
+public import GyreBase
 
 /// Statistics of the duration and size of group commits.
-package struct CommitFigures: Hashable, Sendable {
+public struct CommitFigures: Hashable, Sendable {
     /// A commit that takes at least this long (100 ms) counts as stalled by LevelDB or the disk.
-    package static let stallNanoseconds: Int64 = 100_000_000
+    public static let stallNanoseconds: Int64 = 100_000_000
 
     /// The durations of commits, including syncs.
-    package var microseconds = PowerHistogram()
+    public var microseconds = PowerHistogram()
     /// The number of requests per commit.
-    package var writes = PowerHistogram()
+    public var writes = PowerHistogram()
     /// The number of stalled commits.
-    package var stalls: UInt64 = 0
+    public var stalls: UInt64 = 0
 
-    package init() {}
+    public init() {}
 }
 
 /// The statistics that LevelDB reports for one level. Sizes are in whole MiB.
-package struct LevelFigures: Hashable, Sendable {
+public struct LevelFigures: Hashable, Sendable {
     /// The level, 0 to 6.
-    package let level: Int
+    public let level: Int
     /// The number of tables in the level.
-    package let files: UInt64
+    public let files: UInt64
     /// The size of the level.
-    package let mebibytes: UInt64
+    public let mebibytes: UInt64
     /// The time spent on compactions into this level since the store was opened.
-    package let seconds: UInt64
+    public let seconds: UInt64
     /// The amount of data that compactions into this level have read.
-    package let readMebibytes: UInt64
+    public let readMebibytes: UInt64
     /// The amount of data that compactions into this level have written.
-    package let writtenMebibytes: UInt64
+    public let writtenMebibytes: UInt64
 
     /// Parses the rows of the property `leveldb.stats`, which have six integers each. Other lines are skipped, because
     /// the text is meant for humans and may differ between versions of LevelDB.
-    package static func read(_ text: String) -> [LevelFigures] {
+    public static func read(_ text: String) -> [LevelFigures] {
         text.split(separator: "\n").compactMap { line in
             let words = line.split(separator: " ")
             let numbers = words.compactMap { UInt64($0) }

@@ -1,5 +1,5 @@
 import GyreBase
-package import GyreStorage
+public import GyreStorage
 import NIOCore
 import Synchronization
 
@@ -8,7 +8,7 @@ import Synchronization
 ///
 /// A request sees the effects of earlier requests in the batch. A store has at most one writer, so this type is
 /// noncopyable. It is confined to one thread.
-package struct CommitWriter: ~Copyable {
+public struct CommitWriter: ~Copyable {
     let engine: LevelDBEngine
     var batch: WriteBatch
     /// Writes large records to value files.
@@ -64,7 +64,7 @@ package struct CommitWriter: ~Copyable {
     private static let expectedMost = 32
 
     /// The default of `LevelDBOptions.commitBytesMax`. LevelDB itself limits a batch to 4 GiB.
-    package static let commitBytesMax = 8 << 20
+    public static let commitBytesMax = 8 << 20
 
     /// A journal's record, without the separately stored entries, is shorter than this unless its causal context is
     /// unusually long.
@@ -72,7 +72,7 @@ package struct CommitWriter: ~Copyable {
 
     /// Creates the only writer of `engine`. With `postponesLongWrites`, the owner must prepare the first of the
     /// `postponed` requests and then call `resume`.
-    package init(_ engine: LevelDBEngine, postponesLongWrites: Bool = false) throws(StorageFailure) {
+    public init(_ engine: LevelDBEngine, postponesLongWrites: Bool = false) throws(StorageFailure) {
         self.engine = engine
         self.postponesLongWrites = postponesLongWrites
         self.batch = try WriteBatch()
@@ -89,14 +89,14 @@ package struct CommitWriter: ~Copyable {
     }
 
     /// True when something was written and not yet synced.
-    package var needsSync: Bool { self.log.hasUnsynced }
+    public var needsSync: Bool { self.log.hasUnsynced }
 
     /// Executes `requests` from index `start` on, in order, as one atomic write, and appends their replies. It returns
     /// once they are as durable as the store's setting requires. A postponed request gets no reply yet.
     ///
     /// A commit ends early at `commitMax` requests or `commitBytesMax` bytes. The result is the index at which the next
     /// commit continues. After an error, nothing may be acknowledged.
-    package mutating func commit(
+    public mutating func commit(
         _ requests: [StorageRequest], from start: Int, into replies: inout [StorageReply]
     ) throws(StorageFailure) -> Int {
         let (countsBefore, ceilingBefore) = (self.counts, self.ceiling)
@@ -206,14 +206,14 @@ package struct CommitWriter: ~Copyable {
     mutating func takeDelay() -> Int64 { self.tablePace.takeDelay() }
 
     /// Syncs all unsynced writes. An empty synced write suffices to make LevelDB sync its log.
-    package mutating func sync() throws(StorageFailure) {
+    public mutating func sync() throws(StorageFailure) {
         guard self.log.hasUnsynced else { return }
         try self.values.sync()
         try self.log.write(self.batch, isSynced: true)
     }
 
     /// Syncs and records a clean shutdown. This must be the writer's last call.
-    package mutating func end() throws(StorageFailure) {
+    public mutating func end() throws(StorageFailure) {
         if self.engine.options.mayForgetDots { self.batch.delete(NodeRecord.unsynced.key) }
         self.noteLiveBytes(after: 1)
         guard self.log.hasUnsynced || self.batch.count > 0 else { return }

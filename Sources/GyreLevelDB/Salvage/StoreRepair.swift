@@ -11,7 +11,7 @@ enum StoreRepairError: Error {
 }
 
 /// What was done to a store before it was opened.
-package enum StoreRepairEvent: Hashable, Sendable {
+public enum StoreRepairEvent: Hashable, Sendable {
     /// The manifest or the file `CURRENT` was missing or damaged, and was written again.
     case restoredFile(String)
     /// The last write of the log was corrupt, so any key may be outdated.
@@ -278,7 +278,7 @@ struct StoreRepair {
 }
 
 /// The points of a salvage after which the disk is in a new state. Tests interrupt it at each.
-package enum SalvageStep: CaseIterable, Sendable {
+public enum SalvageStep: CaseIterable, Sendable {
     case planned
     case originalsKept
     case planStored

@@ -1,11 +1,11 @@
-package import GyreBase
+public import GyreBase
 import GyreStorage
 import GyreSystem
 import NIOCore
 import Synchronization
 
 /// A fault that the watch over a running store has found.
-package enum StoreAlarm: Hashable, Sendable {
+public enum StoreAlarm: Hashable, Sendable {
     /// Tables or the manifest are damaged or missing. Only reopening the store repairs them.
     case mustReopen(reason: String)
     /// The log was deleted or damaged. Its writes were still in memory, and have been saved.

@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
 import NIOCore
 
@@ -15,7 +15,7 @@ extension StoredSecret {
     private static let memoryMax = 64 << 20
 
     /// Whether the hash and salt have the right lengths, and the cost of verification is within the limits.
-    package var isSound: Bool {
+    public var isSound: Bool {
         switch self {
         case .digest(let hash): return hash.readableBytes == Self.hashBytes
         case .password(let logCost, let blockSize, let parallelism, let salt, let hash):
@@ -27,7 +27,7 @@ extension StoredSecret {
     }
 
     /// Appends the kind, then the fields in declaration order.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         switch self {
         case .digest(let hash):
             buffer.writeInteger(Kind.digest)
@@ -43,7 +43,7 @@ extension StoredSecret {
     }
 
     /// Reads what `encode` wrote. Throws unless the secret `isSound`.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         func bytes(_ count: Int) throws(DecodeError) -> ByteBuffer {
             // Copy the bytes, because a slice would retain the whole message.
             ByteBuffer(bytes: try buffer.readCounted(bytesMax: count).readableBytesView)
@@ -73,10 +73,10 @@ extension Grant {
     }
 
     /// The minimum encoded size of a grant: one byte for the permissions and one for the kind.
-    package static let encodedBytesMin = 2
+    public static let encodedBytesMin = 2
 
     /// Appends permissions, the kind of the scope, then its name if it has one.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         buffer.writeInteger(self.permissions.rawValue)
         switch self.scope {
         case .all: buffer.writeInteger(Kind.all)
@@ -90,7 +90,7 @@ extension Grant {
     }
 
     /// Reads what `encode` wrote. Throws if the permissions are empty or unknown.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let permissions = Permissions(rawValue: try buffer.readFixed())
         guard !permissions.isEmpty, Permissions.all.isSuperset(of: permissions) else {
             throw .invalid(field: "permissions")
@@ -104,13 +104,13 @@ extension Grant {
     }
 
     /// Appends the count, then the grants.
-    package static func encode(_ grants: [Grant], into buffer: inout ByteWriter) {
+    public static func encode(_ grants: [Grant], into buffer: inout ByteWriter) {
         buffer.writeVarint(UInt64(grants.count))
         for grant in grants { grant.encode(into: &buffer) }
     }
 
     /// Reads what `encode(_:into:)` wrote. Throws if there are more than `UserRights.grantsMax` grants.
-    package static func list(decoding buffer: inout ByteReader) throws(DecodeError) -> [Grant] {
+    public static func list(decoding buffer: inout ByteReader) throws(DecodeError) -> [Grant] {
         let count = try buffer.readVarint()
         guard count <= UInt64(UserRights.grantsMax) else {
             throw .tooMany(count: count, countMax: UInt64(UserRights.grantsMax))
@@ -195,7 +195,7 @@ extension UserVersion {
 
 extension AccessRecord {
     /// Appends the user name and the user's versions. The record of the access mode is encoded with an empty name.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         switch self {
         case .mode(let record):
             buffer.writeVarint(0)
@@ -210,7 +210,7 @@ extension AccessRecord {
     }
 
     /// Reads what `encode` wrote. Throws on any other encoding.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let bytes = try buffer.readCounted(bytesMax: UserName.bytesMax)
         guard bytes.readableBytes > 0 else {
             let counter = try buffer.readVarint()

@@ -1,5 +1,5 @@
 /// The result of the authorization check for a request.
-package enum AccessDecision: Hashable, Sendable {
+public enum AccessDecision: Hashable, Sendable {
     /// The request is allowed.
     case allowed
     /// The request is denied, for this human-readable reason.
@@ -11,7 +11,7 @@ package enum AccessDecision: Hashable, Sendable {
 extension UserRights {
     /// Returns why the grants of the user `name` do not satisfy `need`, or nil if they do. ACL rules are not checked
     /// here.
-    package func objection(to need: AccessNeed, of name: UserName) -> String? {
+    public func objection(to need: AccessNeed, of name: UserName) -> String? {
         guard self.isEnabled else { return "user \(name) does not exist or is disabled" }
         switch need {
         case .nothing, .login, .status: return nil

@@ -1,5 +1,5 @@
 /// A request to view or change users, permissions or the access mode.
-package enum AccessRequest: Hashable, Sendable {
+public enum AccessRequest: Hashable, Sendable {
     /// Returns only the access mode of the cluster.
     case mode
     /// Set the mode of the cluster.
@@ -14,17 +14,17 @@ package enum AccessRequest: Hashable, Sendable {
 }
 
 /// The description of a user that clients may see. It never includes the hashes of secrets.
-package struct UserReport: Hashable, Sendable {
-    package var name: UserName
+public struct UserReport: Hashable, Sendable {
+    public var name: UserName
     /// Whether the user may log in.
-    package var isEnabled: Bool
-    package var secretCount: UInt8
+    public var isEnabled: Bool
+    public var secretCount: UInt8
     /// The user's grants, sorted by scope.
-    package var grants: [Grant]
+    public var grants: [Grant]
     /// The ACL rules that restrict the grants.
-    package var rules: UserRules
+    public var rules: UserRules
 
-    package init(
+    public init(
         name: UserName, isEnabled: Bool, secretCount: UInt8, grants: [Grant], rules: UserRules = UserRules()
     ) {
         self.name = name
@@ -34,7 +34,7 @@ package struct UserReport: Hashable, Sendable {
         self.rules = rules
     }
 
-    package init(_ name: UserName, _ rights: UserRights) {
+    public init(_ name: UserName, _ rights: UserRights) {
         self.init(
             name: name, isEnabled: rights.isEnabled, secretCount: UInt8(rights.secrets.count), grants: rights.grants,
             rules: rights.rules)
@@ -42,17 +42,17 @@ package struct UserReport: Hashable, Sendable {
 }
 
 /// The response to an `AccessRequest`.
-package struct AccessReport: Hashable, Sendable {
+public struct AccessReport: Hashable, Sendable {
     /// The mode that is in force.
-    package var mode: AccessMode
+    public var mode: AccessMode
     /// The users that were requested or changed, sorted by name.
-    package var users: [UserReport]
+    public var users: [UserReport]
 
-    package init(mode: AccessMode, users: [UserReport]) {
+    public init(mode: AccessMode, users: [UserReport]) {
         self.mode = mode
         self.users = users
     }
 }
 
 /// The gossip message that replicates users and the access mode.
-package typealias AccessMessage = GossipMessage<AccessRecord>
+public typealias AccessMessage = GossipMessage<AccessRecord>

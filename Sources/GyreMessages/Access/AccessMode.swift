@@ -1,7 +1,7 @@
-package import GyreBase
+public import GyreBase
 
 /// Whether the cluster requires authentication and enforces permissions.
-package enum AccessMode: UInt8, Hashable, Comparable, Sendable, CaseIterable {
+public enum AccessMode: UInt8, Hashable, Comparable, Sendable, CaseIterable {
     // On the wire and on disk; never renumber. Stricter modes have greater values.
     /// Any client that can reach a node may do everything.
     case off = 1
@@ -11,7 +11,7 @@ package enum AccessMode: UInt8, Hashable, Comparable, Sendable, CaseIterable {
     case on = 3
 
     /// The name of the mode in commands and output.
-    package var text: String {
+    public var text: String {
         switch self {
         case .off: "off"
         case .audit: "audit"
@@ -20,24 +20,24 @@ package enum AccessMode: UInt8, Hashable, Comparable, Sendable, CaseIterable {
     }
 
     /// Parses the `text` of a mode. Returns nil if it is invalid.
-    package init?(text: String) {
+    public init?(text: String) {
         guard let mode = Self.allCases.first(where: { $0.text == text }) else { return nil }
         self = mode
     }
 
     /// Stricter modes are greater.
-    package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+    public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
 /// The access mode of the cluster, with the version of the change that set it.
-package struct AccessModeRecord: Hashable, Comparable, Sendable {
+public struct AccessModeRecord: Hashable, Comparable, Sendable {
     /// One more than the counter of the record that this one replaces.
-    package let counter: UInt64
-    package let mode: AccessMode
+    public let counter: UInt64
+    public let mode: AccessMode
     /// The node that accepted the change.
-    package let node: NodeID
+    public let node: NodeID
 
-    package init(counter: UInt64, mode: AccessMode, node: NodeID) {
+    public init(counter: UInt64, mode: AccessMode, node: NodeID) {
         self.counter = counter
         self.mode = mode
         self.node = node
@@ -46,13 +46,13 @@ package struct AccessModeRecord: Hashable, Comparable, Sendable {
     /// Later records are greater. Of two concurrent records, the stricter mode wins. An accidental lockout is noticed
     /// at once and can be fixed through the socket in the data directory, whereas accidental open access goes
     /// unnoticed.
-    package static func < (a: Self, b: Self) -> Bool {
+    public static func < (a: Self, b: Self) -> Bool {
         (a.counter, a.mode, a.node) < (b.counter, b.mode, b.node)
     }
 }
 
 /// The key of a record in the access table. `mode` sorts first, so that the limit on the table's size never drops it.
-package enum AccessName: Hashable, Comparable, Sendable {
+public enum AccessName: Hashable, Comparable, Sendable {
     /// The mode of the cluster.
     case mode
     /// A user.
@@ -60,7 +60,7 @@ package enum AccessName: Hashable, Comparable, Sendable {
 }
 
 /// An entry of the access table that every node stores: the mode, or one user.
-package enum AccessRecord: Hashable, Sendable {
+public enum AccessRecord: Hashable, Sendable {
     /// The mode of the cluster.
     case mode(AccessModeRecord)
     /// A user.
@@ -69,22 +69,22 @@ package enum AccessRecord: Hashable, Sendable {
 
 extension AccessRecord: GossipedRecord {
     /// The maximum number of users, plus one record for the mode.
-    package static let countMax = UserRecord.countMax + 1
+    public static let countMax = UserRecord.countMax + 1
     /// The minimum encoded size of a record: an empty name, the counter, the mode and the node.
-    package static let encodedBytesMin = 1 + 1 + 1 + 8
+    public static let encodedBytesMin = 1 + 1 + 1 + 8
     /// The error for records that are not sorted by name.
-    package static let disorder = DecodeError.invalid(field: "user order")
+    public static let disorder = DecodeError.invalid(field: "user order")
 
-    package var name: AccessName {
+    public var name: AccessName {
         switch self {
         case .mode: .mode
         case .user(let record): .user(record.name)
         }
     }
 
-    package var isRemovable: Bool { self.name != .mode }
+    public var isRemovable: Bool { self.name != .mode }
 
-    package var isRemoved: Bool {
+    public var isRemoved: Bool {
         switch self {
         case .mode: false
         case .user(let record): record.rights.isRemoved
@@ -92,7 +92,7 @@ extension AccessRecord: GossipedRecord {
     }
 
     /// Merges two records that have the same name.
-    package func merged(with other: AccessRecord) -> AccessRecord {
+    public func merged(with other: AccessRecord) -> AccessRecord {
         switch (self, other) {
         case (.mode(let mine), .mode(let theirs)): .mode(max(mine, theirs))
         case (.user(let mine), .user(let theirs)): .user(mine.merged(with: theirs))

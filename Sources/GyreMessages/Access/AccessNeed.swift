@@ -1,8 +1,8 @@
 import GyreBase
-package import NIOCore
+public import NIOCore
 
 /// The permission that a request requires. Creating one does not allocate.
-package enum AccessNeed: Hashable, Sendable {
+public enum AccessNeed: Hashable, Sendable {
     /// No authentication is required.
     case nothing
     /// Any authenticated user may send the request.
@@ -19,7 +19,7 @@ package enum AccessNeed: Hashable, Sendable {
 
 extension ClientRequest {
     /// The permission that this request requires. The switch is exhaustive, so that a new request cannot be forgotten.
-    package var accessNeed: AccessNeed {
+    public var accessNeed: AccessNeed {
         switch self {
         case .write(.put(let put)): .bucket(.write, put.name.bucket)
         case .write(.delete(let delete)): .bucket(.write, delete.name.bucket)
@@ -32,7 +32,7 @@ extension ClientRequest {
 
 extension AdminRequest {
     /// The permission that this request requires.
-    package var accessNeed: AccessNeed {
+    public var accessNeed: AccessNeed {
         switch self {
         case .login: .nothing
         // Every client needs these to route its requests and to learn the properties of its buckets.
@@ -60,7 +60,7 @@ extension AdminRequest {
 
 extension AccessRequest {
     /// The permission that this request requires.
-    package var accessNeed: AccessNeed {
+    public var accessNeed: AccessNeed {
         switch self {
         case .mode, .setMode, .users: .everywhere(.admin)
         case .user(let name): .own(name)

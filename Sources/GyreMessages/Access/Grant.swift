@@ -1,32 +1,32 @@
-package import NIOCore
+public import NIOCore
 
 /// What a user may do with a bucket, or with the cluster.
-package struct Permissions: OptionSet, Hashable, Sendable {
+public struct Permissions: OptionSet, Hashable, Sendable {
     // On the wire and on disk; never renumber.
     /// Read keys, and see which nodes store them.
-    package static let read = Permissions(rawValue: 1)
+    public static let read = Permissions(rawValue: 1)
     /// Write and delete keys.
-    package static let write = Permissions(rawValue: 2)
+    public static let write = Permissions(rawValue: 2)
     /// List keys. If granted on all buckets, also list the names of buckets.
-    package static let list = Permissions(rawValue: 4)
+    public static let list = Permissions(rawValue: 4)
     /// Change bucket properties. If granted on all buckets, also manage members, users and repairs. It does not imply
     /// the other permissions.
-    package static let admin = Permissions(rawValue: 8)
-    package static let all: Permissions = [.read, .write, .list, .admin]
+    public static let admin = Permissions(rawValue: 8)
+    public static let all: Permissions = [.read, .write, .list, .admin]
 
-    package let rawValue: UInt8
+    public let rawValue: UInt8
 
-    package init(rawValue: UInt8) { self.rawValue = rawValue }
+    public init(rawValue: UInt8) { self.rawValue = rawValue }
 
     private static let words: [(word: String, permission: Permissions)] = [
         ("read", .read), ("write", .write), ("list", .list), ("admin", .admin),
     ]
 
     /// The names of the permissions, separated by commas, in a fixed order.
-    package var text: String { Self.words.filter { self.contains($0.permission) }.map(\.word).joined(separator: ",") }
+    public var text: String { Self.words.filter { self.contains($0.permission) }.map(\.word).joined(separator: ",") }
 
     /// Parses comma-separated names in any order. Returns nil if a name is unknown or repeated.
-    package init?(text: some StringProtocol) {
+    public init?(text: some StringProtocol) {
         var permissions: Permissions = []
         for part in text.split(separator: ",", omittingEmptySubsequences: false) {
             guard let known = Self.words.first(where: { $0.word == part }), !permissions.contains(known.permission)
@@ -38,7 +38,7 @@ package struct Permissions: OptionSet, Hashable, Sendable {
 }
 
 /// The buckets to which a grant applies.
-package enum BucketScope: Hashable, Comparable, Sendable {
+public enum BucketScope: Hashable, Comparable, Sendable {
     /// All buckets, and the cluster itself: `*`.
     case all
     /// One bucket: `carts`.
@@ -47,7 +47,7 @@ package enum BucketScope: Hashable, Comparable, Sendable {
     case prefix(BucketName)
 
     /// Whether the scope includes `bucket`.
-    package func covers(_ bucket: ByteBuffer) -> Bool {
+    public func covers(_ bucket: ByteBuffer) -> Bool {
         switch self {
         case .all: true
         case .bucket(let name): name.bytes == bucket
@@ -56,7 +56,7 @@ package enum BucketScope: Hashable, Comparable, Sendable {
     }
 
     /// Whether the scope includes every bucket of `other`.
-    package func covers(_ other: BucketScope) -> Bool {
+    public func covers(_ other: BucketScope) -> Bool {
         switch other {
         case .all: self == .all
         case .bucket(let name): self.covers(name.bytes)
@@ -65,28 +65,28 @@ package enum BucketScope: Hashable, Comparable, Sendable {
     }
 
     /// The intersection of two scopes; nil if it is empty. If two scopes overlap, one always contains the other.
-    package func common(with other: BucketScope) -> BucketScope? {
+    public func common(with other: BucketScope) -> BucketScope? {
         if self.covers(other) { return other }
         return other.covers(self) ? self : nil
     }
 }
 
 /// Permissions on some buckets, written `read,write:carts*`.
-package struct Grant: Hashable, Sendable, CustomStringConvertible {
+public struct Grant: Hashable, Sendable, CustomStringConvertible {
     /// The granted permissions, which are never empty.
-    package var permissions: Permissions
-    package var scope: BucketScope
+    public var permissions: Permissions
+    public var scope: BucketScope
 
-    package init(_ permissions: Permissions, on scope: BucketScope) {
+    public init(_ permissions: Permissions, on scope: BucketScope) {
         self.permissions = permissions
         self.scope = scope
     }
 
     /// The permissions and the scope, separated by a colon. Equal grants have equal descriptions.
-    package var description: String { "\(self.permissions.text):\(self.scope.text)" }
+    public var description: String { "\(self.permissions.text):\(self.scope.text)" }
 
     /// Parses a `description`, with the permissions in any order. Returns nil if it is invalid.
-    package init?(text: String) {
+    public init?(text: String) {
         guard let colon = text.utf8.firstIndex(of: UInt8(ascii: ":")),
             let permissions = Permissions(text: text[..<colon]),
             let scope = BucketScope(text: text[text.utf8.index(after: colon)...])
@@ -99,7 +99,7 @@ package struct Grant: Hashable, Sendable, CustomStringConvertible {
 
 extension BucketScope {
     /// `*`, a bucket name, or a prefix followed by `*`. Equal scopes have equal texts.
-    package var text: String {
+    public var text: String {
         switch self {
         case .all: "*"
         case .bucket(let name): Self.text(of: name.bytes)
@@ -108,7 +108,7 @@ extension BucketScope {
     }
 
     /// Escapes a bucket name, writing `%HH` for unprintable bytes and for `%` and `*`.
-    package static func text(of name: ByteBuffer) -> String {
+    public static func text(of name: ByteBuffer) -> String {
         let text = String(validating: name.readableBytesView, as: UTF8.self)
         // If the name is not printable UTF-8, escape every byte except printable ASCII.
         let isText = text.map { !$0.unicodeScalars.contains { $0 != ":" && UserName.isBarred($0) } } ?? false
@@ -125,7 +125,7 @@ extension BucketScope {
     }
 
     /// Parses the `text` of a scope. Returns nil unless the spelling is canonical.
-    package init?(text: some StringProtocol) {
+    public init?(text: some StringProtocol) {
         if text == "*" {
             self = .all
             return

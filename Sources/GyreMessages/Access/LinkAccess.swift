@@ -2,28 +2,28 @@
 ///
 /// Linked regions share their keys, their users and the mode that `gyre auth` stores. The flag `--auth` is not shared.
 /// A node that is protected only by that flag must therefore not connect to a node with a less strict mode.
-package struct LinkAccess: Hashable, Sendable {
+public struct LinkAccess: Hashable, Sendable {
     /// The mode that `gyre auth` has set; nil if it was never set.
-    package let stored: AccessMode?
+    public let stored: AccessMode?
     /// The minimum mode that the node's `--auth` requires.
-    package let least: AccessMode
+    public let least: AccessMode
 
-    package init(stored: AccessMode?, least: AccessMode) {
+    public init(stored: AccessMode?, least: AccessMode) {
         self.stored = stored
         self.least = least
     }
 
     /// The mode that the node enforces.
-    package var inForce: AccessMode { max(self.stored ?? .off, self.least) }
+    public var inForce: AccessMode { max(self.stored ?? .off, self.least) }
 
     /// The text sent in a `LinkHello`, as `STORED:LEAST`. `STORED` is empty if `stored` is nil, and `:LEAST` is omitted
     /// if `least` is `off`.
-    package var text: String {
+    public var text: String {
         (self.stored?.text ?? "") + (self.least == .off ? "" : ":\(self.least.text)")
     }
 
     /// Reads `text`; nil for any other spelling.
-    package init?(text: String) {
+    public init?(text: String) {
         let parts = text.split(separator: ":", omittingEmptySubsequences: false).map { AccessMode(text: String($0)) }
         self.init(stored: parts[0], least: parts.count > 1 ? parts[1] ?? .off : .off)
         guard self.text == text else { return nil }
@@ -33,13 +33,13 @@ package struct LinkAccess: Hashable, Sendable {
     ///
     /// Different `stored` modes are allowed, because the connection itself replicates the mode. Both nodes can log the
     /// returned text unchanged.
-    package func objection(in region: String, to other: LinkAccess, in otherRegion: String) -> String? {
+    public func objection(in region: String, to other: LinkAccess, in otherRegion: String) -> String? {
         self.shortfall(in: region, from: other, in: otherRegion)
             ?? other.shortfall(in: otherRegion, from: self, in: region)
     }
 
     /// Like `objection(in:to:in:)`, but for a new link, which also must not replace a mode that an operator has set.
-    package func objection(in region: String, toLinking other: LinkAccess, in otherRegion: String) -> String? {
+    public func objection(in region: String, toLinking other: LinkAccess, in otherRegion: String) -> String? {
         if let reason = self.objection(in: region, to: other, in: otherRegion) { return reason }
         // After linking, either region's stored mode may replace the other. That is harmless only if `--auth` in each
         // region is at least as strict as both stored modes.

@@ -1,5 +1,5 @@
 /// The identity of the sender of a request.
-package enum Requester: Hashable, Sendable {
+public enum Requester: Hashable, Sendable {
     /// The sender has not authenticated.
     case unknown
     /// A user who authenticated with a secret or a certificate.
@@ -12,8 +12,8 @@ package enum Requester: Hashable, Sendable {
     case removedNode
 
     /// The error message for a sender that has not authenticated.
-    package static let loginFirst = "authentication required"
+    public static let loginFirst = "authentication required"
 
     /// The user name; nil if the sender is not a user.
-    package var user: UserName? { if case .user(let name) = self { name } else { nil } }
+    public var user: UserName? { if case .user(let name) = self { name } else { nil } }
 }

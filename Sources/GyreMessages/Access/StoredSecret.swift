@@ -1,7 +1,7 @@
-package import NIOCore
+public import NIOCore
 
 /// The hash of a user's secret, which can verify the secret but does not reveal it.
-package enum StoredSecret: Hashable, Sendable {
+public enum StoredSecret: Hashable, Sendable {
     /// The SHA-256 of a generated secret. The secret has 32 random bytes and cannot be guessed, so a fast hash is
     /// enough.
     case digest(ByteBuffer)
@@ -10,6 +10,6 @@ package enum StoredSecret: Hashable, Sendable {
     case password(logCost: UInt8, blockSize: UInt8, parallelism: UInt8, salt: ByteBuffer, hash: ByteBuffer)
 
     /// The size of a digest or a password hash in bytes.
-    package static let hashBytes = 32
-    package static let saltBytes = 16
+    public static let hashBytes = 32
+    public static let saltBytes = 16
 }

@@ -1,14 +1,14 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// Why a user name is invalid.
-package enum UserNameError: Error, Equatable, Sendable, CustomStringConvertible {
+public enum UserNameError: Error, Equatable, Sendable, CustomStringConvertible {
     /// Empty, or longer than the limit.
     case length(bytes: Int, bytesMax: Int)
     /// The name is not valid UTF-8, or contains a forbidden character.
     case character
 
-    package var description: String {
+    public var description: String {
         switch self {
         case .length(let bytes, let bytesMax): "a user name must be 1 to \(bytesMax) bytes long, not \(bytes)"
         case .character: "a user name must be UTF-8 text without spaces, control characters or colons"
@@ -20,15 +20,15 @@ package enum UserNameError: Error, Equatable, Sendable, CustomStringConvertible 
 /// the name from the secret.
 ///
 /// Names are compared bytewise, unlike Swift strings, so two names that only look alike are different users.
-package struct UserName: Hashable, Comparable, Sendable, CustomStringConvertible {
+public struct UserName: Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The longest name in bytes.
-    package static let bytesMax = 64
+    public static let bytesMax = 64
 
     /// The bytes, valid UTF-8.
-    package let bytes: ByteBuffer
+    public let bytes: ByteBuffer
 
     /// Validates and copies `bytes`, so that a stored name does not retain the message that contained it.
-    package init(_ bytes: ByteBuffer) throws(UserNameError) {
+    public init(_ bytes: ByteBuffer) throws(UserNameError) {
         guard (1...Self.bytesMax).contains(bytes.readableBytes) else {
             throw .length(bytes: bytes.readableBytes, bytesMax: Self.bytesMax)
         }
@@ -38,12 +38,12 @@ package struct UserName: Hashable, Comparable, Sendable, CustomStringConvertible
         self.bytes = ByteBuffer(bytes: bytes.readableBytesView)
     }
 
-    package init(_ text: String) throws(UserNameError) { try self.init(ByteBuffer(string: text)) }
+    public init(_ text: String) throws(UserNameError) { try self.init(ByteBuffer(string: text)) }
 
-    package var description: String { String(buffer: self.bytes) }
+    public var description: String { String(buffer: self.bytes) }
 
     /// Compares names bytewise.
-    package static func < (a: Self, b: Self) -> Bool {
+    public static func < (a: Self, b: Self) -> Bool {
         a.bytes.readableBytesView.lexicographicallyPrecedes(b.bytes.readableBytesView)
     }
 
@@ -62,10 +62,10 @@ package struct UserName: Hashable, Comparable, Sendable, CustomStringConvertible
     }
 
     /// Appends the name with a length prefix.
-    package func encode(into buffer: inout ByteWriter) { buffer.writeCounted(self.bytes) }
+    public func encode(into buffer: inout ByteWriter) { buffer.writeCounted(self.bytes) }
 
     /// Reads what `encode` wrote.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let bytes = try buffer.readCounted(bytesMax: Self.bytesMax)
         do { try self.init(bytes) } catch { throw .invalid(field: "user name") }
     }

@@ -1,19 +1,19 @@
 import GyreBase
-package import GyreCausality
+public import GyreCausality
 import NIOCore
 
 /// The state of a user after one change.
-package struct UserVersion: Hashable, Sendable {
+public struct UserVersion: Hashable, Sendable {
     /// The revocations that this version reflects: the dot of the latest revocation that each node has accepted.
-    package let taken: VersionVector
+    public let taken: VersionVector
     /// One more than the highest counter of the versions that this one replaces.
-    package let counter: UInt64
+    public let counter: UInt64
     /// The unique identifier of the change.
-    package let dot: Dot
+    public let dot: Dot
     /// What the user may do.
-    package let rights: UserRights
+    public let rights: UserRights
 
-    package init(taken: VersionVector, counter: UInt64, dot: Dot, rights: UserRights) {
+    public init(taken: VersionVector, counter: UInt64, dot: Dot, rights: UserRights) {
         self.taken = taken
         self.counter = counter
         self.dot = dot
@@ -47,19 +47,19 @@ package struct UserVersion: Hashable, Sendable {
 /// therefore replaces one that reflects fewer. If two versions reflect the same revocations, the later one wins. If
 /// each reflects a revocation that the other lacks, both are kept. The user may then do only what both allow, until the
 /// next change replaces them with one version.
-package struct UserRecord: Hashable, Sendable {
-    package let name: UserName
+public struct UserRecord: Hashable, Sendable {
+    public let name: UserName
     /// The current versions, sorted. None of them replaces another. There is always at least one, and usually only one.
-    package let versions: [UserVersion]
+    public let versions: [UserVersion]
 
     /// The maximum number of versions. It is reached only if this many nodes concurrently revoke rights of the same
     /// user. Versions may then have been dropped, so the user has no rights until the next change.
-    package static let versionsMax = 16
+    public static let versionsMax = 16
     /// The hard limit on users in a table or a message. Requests to add a user are refused at a lower limit, but
     /// merging the tables of two nodes can exceed that lower limit.
-    package static let countMax = 4_096
+    public static let countMax = 4_096
 
-    package init(name: UserName, version: UserVersion) {
+    public init(name: UserName, version: UserVersion) {
         self.name = name
         self.versions = [version]
     }
@@ -80,20 +80,20 @@ package struct UserRecord: Hashable, Sendable {
     }
 
     /// The user's effective rights, which are the intersection of the rights of all versions.
-    package var rights: UserRights {
+    public var rights: UserRights {
         guard let first = self.versions.first, self.versions.count < Self.versionsMax else { return .removed }
         return self.versions.dropFirst().reduce(first.rights) { $0.common(with: $1.rights) }
     }
 
     /// Whether the user may log in.
-    package var isEnabled: Bool { self.rights.isEnabled }
+    public var isEnabled: Bool { self.rights.isEnabled }
     /// The hashes of the user's secrets, newest last.
-    package var secrets: [StoredSecret] { self.rights.secrets }
+    public var secrets: [StoredSecret] { self.rights.secrets }
     /// The user's grants, sorted by scope.
-    package var grants: [Grant] { self.rights.grants }
+    public var grants: [Grant] { self.rights.grants }
 
     /// Merges two records of the same user. The merge is commutative, associative and idempotent.
-    package func merged(with other: UserRecord) -> UserRecord {
+    public func merged(with other: UserRecord) -> UserRecord {
         if self.versions == other.versions { return self }
         let all = self.versions + other.versions.filter { !self.versions.contains($0) }
         return UserRecord(name: self.name, latest: Array(Self.latest(of: all).suffix(Self.versionsMax)))
@@ -101,7 +101,7 @@ package struct UserRecord: Hashable, Sendable {
 
     /// Returns a record with one new version that replaces all current ones. Returns nil if the counter or the vector
     /// of revocations would overflow.
-    package func changed(to rights: UserRights, as dot: Dot, takesAway: Bool) -> UserRecord? {
+    public func changed(to rights: UserRights, as dot: Dot, takesAway: Bool) -> UserRecord? {
         var taken = VersionVector()
         for version in self.versions { taken.merge(version.taken) }
         if takesAway { taken.record(dot) }
@@ -120,7 +120,7 @@ package struct UserRecord: Hashable, Sendable {
 
 extension UserRecord {
     /// Creates the record of a new user.
-    package static func new(_ name: UserName, _ rights: UserRights, as dot: Dot) -> UserRecord {
+    public static func new(_ name: UserName, _ rights: UserRights, as dot: Dot) -> UserRecord {
         UserRecord(name: name, version: UserVersion(taken: VersionVector(), counter: 1, dot: dot, rights: rights))
     }
 }

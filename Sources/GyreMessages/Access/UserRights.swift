@@ -1,30 +1,30 @@
-package import NIOCore
+public import NIOCore
 
 /// The credentials and permissions of a user.
-package struct UserRights: Hashable, Sendable {
+public struct UserRights: Hashable, Sendable {
     /// Whether the user may log in.
-    package var isEnabled: Bool
+    public var isEnabled: Bool
     /// Whether the user was removed. A removed user is not listed, and its other fields are empty.
-    package private(set) var isRemoved = false
+    public private(set) var isRemoved = false
     /// The hashes of the user's secrets, newest last. There can be two, so that the old secret works during a rotation.
-    package private(set) var secrets: [StoredSecret]
+    public private(set) var secrets: [StoredSecret]
     /// The user's grants, sorted by scope. There is at most one for each scope.
-    package private(set) var grants: [Grant]
+    public private(set) var grants: [Grant]
     /// The ACL rules that restrict the grants on Redis databases.
-    package private(set) var rules = UserRules()
+    public private(set) var rules = UserRules()
 
-    package static let secretsMax = 2
-    package static let grantsMax = 64
+    public static let secretsMax = 2
+    public static let grantsMax = 64
 
     /// The rights of a removed user, which allow nothing.
-    package static let removed = {
+    public static let removed = {
         var rights = UserRights(isEnabled: false)
         rights.isRemoved = true
         return rights
     }()
 
     /// A user without secrets and grants.
-    package init(isEnabled: Bool) {
+    public init(isEnabled: Bool) {
         self.isEnabled = isEnabled
         self.secrets = []
         self.grants = []
@@ -32,7 +32,7 @@ package struct UserRights: Hashable, Sendable {
 
     /// Returns nil if a limit is exceeded, a secret or scope is repeated, the grants are not sorted, or a grant or rule
     /// is invalid.
-    package init?(isEnabled: Bool, secrets: [StoredSecret], grants: [Grant], rules: UserRules = UserRules()) {
+    public init?(isEnabled: Bool, secrets: [StoredSecret], grants: [Grant], rules: UserRules = UserRules()) {
         guard rules.isSound, secrets.count <= Self.secretsMax, Set(secrets).count == secrets.count,
             grants.count <= Self.grantsMax,
             zip(grants, grants.dropFirst()).allSatisfy({ $0.scope < $1.scope }),
@@ -45,24 +45,24 @@ package struct UserRights: Hashable, Sendable {
     }
 
     /// Whether the user has all `permissions` on `bucket`. They may come from several grants.
-    package func allows(_ permissions: Permissions, on bucket: ByteBuffer) -> Bool {
+    public func allows(_ permissions: Permissions, on bucket: ByteBuffer) -> Bool {
         self.permissions(on: bucket).isSuperset(of: permissions)
     }
 
     /// The union of the user's permissions on `bucket`.
-    package func permissions(on bucket: ByteBuffer) -> Permissions {
+    public func permissions(on bucket: ByteBuffer) -> Permissions {
         self.grants.reduce(into: []) { if $1.scope.covers(bucket) { $0.formUnion($1.permissions) } }
     }
 
     /// Whether the user has all `permissions` on all buckets.
-    package func allowsEverywhere(_ permissions: Permissions) -> Bool {
+    public func allowsEverywhere(_ permissions: Permissions) -> Bool {
         // A grant on all buckets sorts first.
         guard let first = self.grants.first, first.scope == .all else { return permissions.isEmpty }
         return first.permissions.isSuperset(of: permissions)
     }
 
     /// The intersection of two sets of rights.
-    package func common(with other: UserRights) -> UserRights {
+    public func common(with other: UserRights) -> UserRights {
         if self.isRemoved || other.isRemoved { return .removed }
         var common = UserRights(isEnabled: self.isEnabled && other.isEnabled)
         common.secrets = self.secrets.filter(other.secrets.contains)
@@ -90,7 +90,7 @@ package struct UserRights: Hashable, Sendable {
 }
 
 /// One change to a user.
-package enum UserChange: Hashable, Sendable {
+public enum UserChange: Hashable, Sendable {
     /// Allows the user to log in.
     case enable
     /// Prevents the user from logging in, regardless of its grants.
@@ -116,10 +116,10 @@ package enum UserChange: Hashable, Sendable {
     case setRules(UserRules, was: UserRules)
 
     /// The maximum number of changes in one request.
-    package static let countMax = 256
+    public static let countMax = 256
 
     /// Whether a user may apply this change to its own account.
-    package var isOwn: Bool {
+    public var isOwn: Bool {
         switch self {
         case .addSecret, .replaceSecrets, .removeOldSecret: true
         case .enable, .disable, .removeSecret, .removeSecrets, .grant, .revoke, .remove, .setRules: false
@@ -128,27 +128,27 @@ package enum UserChange: Hashable, Sendable {
 }
 
 /// Why a change to a user is invalid.
-package struct UserChangeError: Error, Hashable, Sendable {
+public struct UserChangeError: Error, Hashable, Sendable {
     /// A human-readable sentence.
-    package let reason: String
+    public let reason: String
 
-    package init(reason: String) { self.reason = reason }
+    public init(reason: String) { self.reason = reason }
 }
 
 extension BucketScope {
     /// The scopes that together cover all Redis databases. The rules of users apply within them.
-    package static let redisDatabases = ["redis", "redis:*"].compactMap { BucketScope(text: $0) }
+    public static let redisDatabases = ["redis", "redis:*"].compactMap { BucketScope(text: $0) }
 }
 
 extension UserRights {
     /// The permissions that the user has on the keys of at least one Redis database.
-    package var onDatabases: Permissions {
+    public var onDatabases: Permissions {
         BucketName.redisDatabases.reduce(into: Permissions()) { $0.formUnion(self.permissions(on: $1.bytes)) }
             .subtracting(.admin)
     }
 
     /// The rules, including those that the grants stand for.
-    package var explicitRules: UserRules {
+    public var explicitRules: UserRules {
         var rules = self.rules
         rules.commands = self.impliedCommands + rules.commands
         return rules
@@ -164,7 +164,7 @@ extension UserRights {
     }
 
     /// Applies changes in order. Returns true if one of them is a revocation.
-    package mutating func apply(all changes: [UserChange]) throws(UserChangeError) -> Bool {
+    public mutating func apply(all changes: [UserChange]) throws(UserChangeError) -> Bool {
         let hadImpliedCommands = !self.impliedCommands.isEmpty
         var takesAway = false
         for change in changes { if try self.apply(change) { takesAway = true } }
@@ -179,7 +179,7 @@ extension UserRights {
     ///
     /// A change counts as a revocation even if it removes nothing locally, because another node may have accepted a
     /// grant that has not arrived yet.
-    package mutating func apply(_ change: UserChange) throws(UserChangeError) -> Bool {
+    public mutating func apply(_ change: UserChange) throws(UserChangeError) -> Bool {
         self.isRemoved = false
         switch change {
         case .enable: self.isEnabled = true

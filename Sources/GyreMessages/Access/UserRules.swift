@@ -1,48 +1,48 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// The ACL rules that restrict a user's grants on Redis databases. A rule never allows more than the grants do.
-package struct UserRules: Hashable, Sendable {
+public struct UserRules: Hashable, Sendable {
     /// Keys that may be read, written, or both.
-    package struct KeyPattern: Hashable, Sendable {
+    public struct KeyPattern: Hashable, Sendable {
         /// A glob.
-        package let pattern: ByteBuffer
+        public let pattern: ByteBuffer
         /// `read`, `write` or both.
-        package let permissions: Permissions
+        public let permissions: Permissions
 
-        package init(_ pattern: ByteBuffer, _ permissions: Permissions = [.read, .write]) {
+        public init(_ pattern: ByteBuffer, _ permissions: Permissions = [.read, .write]) {
             (self.pattern, self.permissions) = (pattern, permissions)
         }
     }
 
     /// The allowed keys; nil for all keys.
-    package var keys: [KeyPattern]?
+    public var keys: [KeyPattern]?
     /// Glob patterns of the allowed channels; nil for all channels.
-    package var channels: [ByteBuffer]?
+    public var channels: [ByteBuffer]?
     /// Rules such as `-@dangerous` and `+info`. The last rule that matches a command decides. Commands that match no
     /// rule are allowed.
-    package var commands: [String]
+    public var commands: [String]
 
     /// The maximum number of key patterns, and of channel patterns.
-    package static let patternsMax = 64
+    public static let patternsMax = 64
     /// The maximum number of command rules.
-    package static let commandsMax = 512
+    public static let commandsMax = 512
     /// The maximum length of a pattern or a command rule.
-    package static let bytesMax = 256
+    public static let bytesMax = 256
 
     /// The default arguments restrict nothing.
-    package init(keys: [KeyPattern]? = nil, channels: [ByteBuffer]? = nil, commands: [String] = []) {
+    public init(keys: [KeyPattern]? = nil, channels: [ByteBuffer]? = nil, commands: [String] = []) {
         (self.keys, self.channels, self.commands) = (keys, channels, commands)
     }
 
     /// Whether the rules restrict nothing.
-    package var isEmpty: Bool { self.keys == nil && self.channels == nil && self.commands.isEmpty }
+    public var isEmpty: Bool { self.keys == nil && self.channels == nil && self.commands.isEmpty }
 
     /// Whether the first command rule is `+@all` or `-@all`.
-    package var startsFromAllOrNothing: Bool { self.commands.first == "-@all" || self.commands.first == "+@all" }
+    public var startsFromAllOrNothing: Bool { self.commands.first == "-@all" || self.commands.first == "+@all" }
 
     /// Whether all rules are well-formed and within the limits.
-    package var isSound: Bool {
+    public var isSound: Bool {
         let (keys, channels) = (self.keys ?? [], self.channels ?? [])
         return max(keys.count, channels.count) <= Self.patternsMax && self.commands.count <= Self.commandsMax
             && (keys.map(\.pattern) + channels).allSatisfy { $0.readableBytes <= Self.bytesMax }
@@ -54,7 +54,7 @@ package struct UserRules: Hashable, Sendable {
 
     /// Returns rules that deny everything that `self` or `other` denies. The result may deny more than that, because a
     /// pattern is kept only if both contain exactly the same text.
-    package func common(with other: UserRules) -> UserRules {
+    public func common(with other: UserRules) -> UserRules {
         func common<Pattern: Equatable>(_ mine: [Pattern]?, _ theirs: [Pattern]?) -> [Pattern]? {
             guard let mine, let theirs else { return mine ?? theirs }
             return mine.filter(theirs.contains)
@@ -74,17 +74,17 @@ package struct UserRules: Hashable, Sendable {
     // MARK: - `ACL SETUSER` syntax
 
     /// The key rules, such as `~app1:*`; empty if no key is allowed.
-    package var keyWords: [String] {
+    public var keyWords: [String] {
         self.keys?.map { key in
             (key.permissions == .read ? "%R~" : key.permissions == .write ? "%W~" : "~") + String(buffer: key.pattern)
         } ?? ["~*"]
     }
 
     /// The channel rules, such as `&news:*`; empty if no channel is allowed.
-    package var channelWords: [String] { self.channels?.map { "&" + String(buffer: $0) } ?? ["&*"] }
+    public var channelWords: [String] { self.channels?.map { "&" + String(buffer: $0) } ?? ["&*"] }
 
     /// All rules that restrict something.
-    package var words: [String] {
+    public var words: [String] {
         let keys = self.keys.map { $0.isEmpty ? ["resetkeys"] : self.keyWords } ?? []
         let channels = self.channels.map { $0.isEmpty ? ["resetchannels"] : self.channelWords } ?? []
         return keys + channels + self.commands
@@ -93,7 +93,7 @@ package struct UserRules: Hashable, Sendable {
     // MARK: - Encoding
 
     /// Appends the keys, channels and commands. A pattern count is stored plus one, so that 0 can mean nil.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         buffer.writeVarint(UInt64(self.keys.map { $0.count + 1 } ?? 0))
         for key in self.keys ?? [] {
             buffer.writeInteger(key.permissions.rawValue)
@@ -106,7 +106,7 @@ package struct UserRules: Hashable, Sendable {
     }
 
     /// Reads what `encode` wrote. Throws if the rules are malformed or exceed a limit.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         func count(_ most: Int) throws(DecodeError) -> Int {
             let count = try buffer.readVarint()
             guard count <= UInt64(most) else { throw .tooMany(count: count, countMax: UInt64(most)) }

@@ -1,9 +1,9 @@
 /// A message between the coordinator of a cut and the other members.
 ///
 /// A *cut* consists of one read-only *view* of each node's store, all opened while no node acknowledges a write.
-package enum CutMessage: Hashable, Sendable {
+public enum CutMessage: Hashable, Sendable {
     /// Why a member does not participate.
-    package enum Refusal: UInt8, Sendable {
+    public enum Refusal: UInt8, Sendable {
         // On the wire; never renumber.
         /// The member is starting, stopping or being rebuilt, or its disk does not work. It counts as down.
         case unavailable = 1
@@ -14,13 +14,13 @@ package enum CutMessage: Hashable, Sendable {
     }
 
     /// Identifies a ring that is not changing.
-    package struct RingStamp: Hashable, Sendable {
+    public struct RingStamp: Hashable, Sendable {
         /// The number of completed ring changes.
-        package let version: UInt64
+        public let version: UInt64
         /// The hash of the placement.
-        package let hash: UInt64
+        public let hash: UInt64
 
-        package init(version: UInt64, hash: UInt64) {
+        public init(version: UInt64, hash: UInt64) {
             self.version = version
             self.hash = hash
         }

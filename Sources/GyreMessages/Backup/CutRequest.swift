@@ -1,10 +1,10 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// A backup's request to a node (docs/internals/backups.md).
 ///
 /// A backup copies a *cut*: one read-only *view* of each node's store, all opened while no node acknowledges a write.
-package enum CutRequest: Hashable, Sendable {
+public enum CutRequest: Hashable, Sendable {
     /// Coordinate one attempt at a cut, in which no node delays its replies for longer than the limit. Answered by
     /// `report`.
     case take(limitMilliseconds: UInt32, excluded: [NodeID])
@@ -13,7 +13,7 @@ package enum CutRequest: Hashable, Sendable {
 }
 
 /// A question about a view. The answer is `CutResponse.closed` if the view does not exist.
-package enum ViewQuestion: Hashable, Sendable {
+public enum ViewQuestion: Hashable, Sendable {
     /// Restart the idle timeout. Answered by `open`.
     case keepOpen
     /// Close the view. Answered by `closed`.
@@ -33,7 +33,7 @@ package enum ViewQuestion: Hashable, Sendable {
 }
 
 /// The answer to a `CutRequest`. `isDamaged` is true if the view has records that cannot be read.
-package enum CutResponse: Hashable, Sendable {
+public enum CutResponse: Hashable, Sendable {
     /// The result of an attempt.
     case report(CutReport)
     /// The view is open.
@@ -50,22 +50,22 @@ package enum CutResponse: Hashable, Sendable {
 }
 
 /// A `TransactionRecord` as it is stored.
-package struct StoredTransaction: Hashable, Sendable {
+public struct StoredTransaction: Hashable, Sendable {
     /// The transaction and the kind of the record.
-    package let key: ByteBuffer
+    public let key: ByteBuffer
     /// The encoded record.
-    package let value: ByteBuffer
+    public let value: ByteBuffer
 
-    package init(key: ByteBuffer, value: ByteBuffer) {
+    public init(key: ByteBuffer, value: ByteBuffer) {
         self.key = key
         self.value = value
     }
 }
 
 /// The result of one attempt at a cut.
-package struct CutReport: Hashable, Sendable {
+public struct CutReport: Hashable, Sendable {
     /// How an attempt ends.
-    package enum Outcome: UInt8, Sendable {
+    public enum Outcome: UInt8, Sendable {
         // On the wire; never renumber.
         /// All `views` belong to one consistent cut.
         case taken = 1
@@ -78,42 +78,42 @@ package struct CutReport: Hashable, Sendable {
     }
 
     /// A view and the node that has it.
-    package struct View: Hashable, Sendable {
-        package let node: NodeID
+    public struct View: Hashable, Sendable {
+        public let node: NodeID
         /// The node's number for the view.
-        package let number: UInt64
+        public let number: UInt64
 
-        package init(node: NodeID, number: UInt64) {
+        public init(node: NodeID, number: UInt64) {
             self.node = node
             self.number = number
         }
     }
 
     /// The allowed values for how long a node may delay its replies to writes. The first attempt uses the lower bound.
-    package static let limitMilliseconds: ClosedRange<UInt32> = 50...800
+    public static let limitMilliseconds: ClosedRange<UInt32> = 50...800
 
     /// How the attempt ended.
-    package var outcome: Outcome
+    public var outcome: Outcome
     /// The longest time for which a node delayed its replies.
-    package var pauseMicroseconds: UInt64 = 0
+    public var pauseMicroseconds: UInt64 = 0
     /// The cluster's time when the last node had opened its view.
-    package var takenMilliseconds: UInt64 = 0
+    public var takenMilliseconds: UInt64 = 0
     /// The smallest W of any bucket on any node that has a view.
-    package var leastWrites = UInt8.max
+    public var leastWrites = UInt8.max
     /// The views, sorted by node.
-    package var views: [View] = []
+    public var views: [View] = []
     /// The members that did not participate, sorted.
-    package var absent: [NodeID] = []
+    public var absent: [NodeID] = []
     /// The members that made the attempt `late`, sorted.
-    package var late: [NodeID] = []
+    public var late: [NodeID] = []
     /// The owners of each partition; empty unless the cut was taken.
-    package var owners: [[NodeID]] = []
+    public var owners: [[NodeID]] = []
 
     /// A report without any nodes.
-    package init(_ outcome: Outcome) { self.outcome = outcome }
+    public init(_ outcome: Outcome) { self.outcome = outcome }
 }
 
 extension ClientRequest {
     /// Whether this is a `CutRequest`, either direct or relayed to another node.
-    package var isCut: Bool { if case .admin(.cut) = self.unrelayed { true } else { false } }
+    public var isCut: Bool { if case .admin(.cut) = self.unrelayed { true } else { false } }
 }

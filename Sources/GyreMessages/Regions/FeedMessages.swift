@@ -1,104 +1,104 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// A reader's position in the change log of one node.
-package struct FeedPlace: Field, Hashable, Sendable {
-    package var node: NodeID
+public struct FeedPlace: Field, Hashable, Sendable {
+    public var node: NodeID
     /// Identifies the run of the node's change log in which `position` was issued. Each start of the node begins a new
     /// run. An *epoch* is a series of runs in which the log has missed no change, and has the ID of its first run.
-    package var epoch: UInt64
-    package var position: UInt64
+    public var epoch: UInt64
+    public var position: UInt64
     /// Whether the node is leaving and will log no further changes.
-    package var isFinal: Bool
+    public var isFinal: Bool
 
-    package init(node: NodeID, epoch: UInt64, position: UInt64, isFinal: Bool) {
+    public init(node: NodeID, epoch: UInt64, position: UInt64, isFinal: Bool) {
         (self.node, self.epoch, self.position, self.isFinal) = (node, epoch, position, isFinal)
     }
 
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         writer.write(self.node, self.epoch, self.position, self.isFinal)
     }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         try self.init(node: reader.read(), epoch: reader.read(), position: reader.read(), isFinal: reader.read())
     }
 }
 
 /// A reader's position in the change logs of all nodes of a cluster.
-package struct FeedCursor: Field, Hashable, Sendable {
-    package var places: [FeedPlace]
+public struct FeedCursor: Field, Hashable, Sendable {
+    public var places: [FeedPlace]
     /// The number of removed members whose logs the reader does not need to read.
-    package var gone: UInt64
+    public var gone: UInt64
 
-    package init(places: [FeedPlace], gone: UInt64) {
+    public init(places: [FeedPlace], gone: UInt64) {
         (self.places, self.gone) = (places, gone)
     }
 
-    package func encode(into writer: inout ByteWriter) { writer.write(self.places, self.gone) }
+    public func encode(into writer: inout ByteWriter) { writer.write(self.places, self.gone) }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         try self.init(places: reader.read(), gone: reader.read())
     }
 }
 
 /// A request for the names of the keys that have changed.
-package struct FeedRequest: Field, Hashable, Sendable {
+public struct FeedRequest: Field, Hashable, Sendable {
     /// The bucket to follow; nil for all buckets.
-    package var bucket: BucketName?
-    package var prefix: ByteBuffer
+    public var bucket: BucketName?
+    public var prefix: ByteBuffer
     /// The position to resume from; nil to start from now.
-    package var cursor: FeedCursor?
+    public var cursor: FeedCursor?
 
-    package init(bucket: BucketName?, prefix: ByteBuffer, cursor: FeedCursor?) {
+    public init(bucket: BucketName?, prefix: ByteBuffer, cursor: FeedCursor?) {
         (self.bucket, self.prefix, self.cursor) = (bucket, prefix, cursor)
     }
 
-    package func encode(into writer: inout ByteWriter) { writer.write(self.bucket, self.prefix, self.cursor) }
+    public func encode(into writer: inout ByteWriter) { writer.write(self.bucket, self.prefix, self.cursor) }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         try self.init(bucket: reader.read(), prefix: reader.read(), cursor: reader.read())
     }
 
     /// This request, wrapped in an inquiry.
-    package var request: ClientRequest { .admin(.inquire(Inquiry(topic: .changes, body: self.fieldBytes))) }
+    public var request: ClientRequest { .admin(.inquire(Inquiry(topic: .changes, body: self.fieldBytes))) }
 }
 
 /// A key that has changed.
-package struct FeedName: Field, Hashable, Sendable {
-    package var name: ObjectName
+public struct FeedName: Field, Hashable, Sendable {
+    public var name: ObjectName
     /// The R with which to read the key. It is the number of reachable owners, because only one of them may have the
     /// change.
-    package var reads: UInt64
+    public var reads: UInt64
 
-    package init(name: ObjectName, reads: UInt64) {
+    public init(name: ObjectName, reads: UInt64) {
         (self.name, self.reads) = (name, reads)
     }
 
-    package func encode(into writer: inout ByteWriter) { writer.write(self.name, self.reads) }
+    public func encode(into writer: inout ByteWriter) { writer.write(self.name, self.reads) }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         try self.init(name: reader.read(), reads: reader.read())
     }
 }
 
 /// The answer to a `FeedRequest`.
-package struct FeedPage: Field, Hashable, Sendable {
-    package var names: [FeedName]
-    package var cursor: FeedCursor
+public struct FeedPage: Field, Hashable, Sendable {
+    public var names: [FeedName]
+    public var cursor: FeedCursor
     /// Whether the reader has missed changes before the cursor, and must list the keys again.
-    package var hasGap: Bool
+    public var hasGap: Bool
     /// The members that did not answer. Their changes are delivered when they answer again.
-    package var silent: [String]
+    public var silent: [String]
 
-    package init(names: [FeedName], cursor: FeedCursor, hasGap: Bool, silent: [String]) {
+    public init(names: [FeedName], cursor: FeedCursor, hasGap: Bool, silent: [String]) {
         (self.names, self.cursor, self.hasGap, self.silent) = (names, cursor, hasGap, silent)
     }
 
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         writer.write(self.names, self.cursor, self.hasGap, self.silent)
     }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         try self.init(names: reader.read(), cursor: reader.read(), hasGap: reader.read(), silent: reader.read())
     }
 }
@@ -108,7 +108,7 @@ extension FeedCursor {
     ///
     /// The result has up to two `FeedPlace`s for each node. The reader resumes at the first. The second, from `end`,
     /// lets a node that was restored from a copy detect that the reader has seen changes which the node no longer has.
-    package func withinPage(endingAt end: FeedCursor) -> FeedCursor {
+    public func withinPage(endingAt end: FeedCursor) -> FeedCursor {
         var starts: [NodeID: FeedPlace] = [:]
         var places: [FeedPlace] = []
         for place in self.places where starts[place.node] == nil {
@@ -126,7 +126,7 @@ extension FeedCursor {
 
     /// The cursor as text that is safe in URLs and command lines. It is the Base64 encoding of a format version (1),
     /// the cursor, and a 4-byte checksum.
-    package var token: String {
+    public var token: String {
         var writer = ByteWriter()
         writer.write(UInt64(1), self)
         writer.writeInteger(UInt32(truncatingIfNeeded: writer.xxh3(from: 0)))
@@ -134,7 +134,7 @@ extension FeedCursor {
     }
 
     /// Reads `token`; nil for any other text.
-    package init?(token: String) {
+    public init?(token: String) {
         guard token.utf8.count <= 64 << 10, let bytes = Base64.decode(token),
             let cursor = try? FeedCursor(fieldBytes: ByteBuffer(bytes: bytes.dropFirst().dropLast(4))),
             cursor.token == token

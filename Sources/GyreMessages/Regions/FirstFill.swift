@@ -1,10 +1,10 @@
-package import GyreBase
+public import GyreBase
 
 /// A region's progress in receiving the keys that another region had when the two were linked.
-package struct FirstFill: Field, Hashable, Sendable {
+public struct FirstFill: Field, Hashable, Sendable {
     /// How far the transfer has progressed. When two reports are merged, the higher stage wins. The raw values are on
     /// disk and on the wire; never renumber them.
-    package enum Stage: UInt64, Hashable, Sendable {
+    public enum Stage: UInt64, Hashable, Sendable {
         case running = 1
         /// As `running`, in a region that had no keys of its own. Its nodes are not ready for clients.
         case runningFromEmpty = 2
@@ -12,17 +12,17 @@ package struct FirstFill: Field, Hashable, Sendable {
     }
 
     /// The identity of the region that sends the keys.
-    package let source: UInt64
-    package let stage: Stage
+    public let source: UInt64
+    public let stage: Stage
 
-    package init(source: UInt64, stage: Stage) {
+    public init(source: UInt64, stage: Stage) {
         self.source = source
         self.stage = stage
     }
 
-    package func encode(into writer: inout ByteWriter) { writer.write(self.source, self.stage.rawValue) }
+    public func encode(into writer: inout ByteWriter) { writer.write(self.source, self.stage.rawValue) }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         let source: UInt64 = try reader.read()
         let number: UInt64 = try reader.read()
         guard let stage = Stage(rawValue: number) else { throw .invalid(field: "stage of a first fill") }

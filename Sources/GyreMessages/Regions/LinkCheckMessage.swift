@@ -1,27 +1,27 @@
-package import GyreBase
+public import GyreBase
 
 /// The nodes, users and buckets of a cluster, which are checked for conflicts before it is first linked to another
 /// region. All lists are sorted.
-package struct LinkInventory: Field, Hashable, Sendable {
+public struct LinkInventory: Field, Hashable, Sendable {
     /// The present and former nodes of the cluster and of the regions that it is linked with.
-    package var nodes: [NodeID] = []
+    public var nodes: [NodeID] = []
     /// The nodes that the cluster's `RestoreNote`s name as their source.
-    package var restoredFrom: [NodeID] = []
-    package var users: [UserName] = []
-    package var removedUsers: [UserName] = []
-    package var buckets: [BucketRecord] = []
+    public var restoredFrom: [NodeID] = []
+    public var users: [UserName] = []
+    public var removedUsers: [UserName] = []
+    public var buckets: [BucketRecord] = []
     /// Nil, and omitted from the encoding, if the cluster has not adopted the current format.
-    package var strictness: LinkStrictness?
+    public var strictness: LinkStrictness?
 
     /// The inventory of a cluster that holds nothing.
-    package init() {}
+    public init() {}
 
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         writer.write(self.nodes, self.restoredFrom, self.users, self.removedUsers, self.buckets)
         if let strictness = self.strictness { writer.write(strictness) }
     }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         self.nodes = try reader.read()
         self.restoredFrom = try reader.read()
         self.users = try reader.read()
@@ -32,7 +32,7 @@ package struct LinkInventory: Field, Hashable, Sendable {
 }
 
 /// The messages with which two clusters look for conflicts before their first link.
-package enum LinkCheckMessage: Field, Hashable, Sendable {
+public enum LinkCheckMessage: Field, Hashable, Sendable {
     /// A keepalive. Both ends send it every second, because the connection has no pings yet.
     case working
     /// The inventory of the cluster that is being added. Its node sends this once.
@@ -44,7 +44,7 @@ package enum LinkCheckMessage: Field, Hashable, Sendable {
     /// The homes that come with the link. They are sent only to a node whose inventory has a `strictness`.
     case homes(LinkHomes)
 
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         // On the wire; never renumber.
         switch self {
         case .working: writer.write(UInt64(1))
@@ -55,7 +55,7 @@ package enum LinkCheckMessage: Field, Hashable, Sendable {
         }
     }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         switch try reader.readVarint() {
         case 1: self = .working
         case 2: self = try .inventory(reader.read())
@@ -68,9 +68,9 @@ package enum LinkCheckMessage: Field, Hashable, Sendable {
 }
 
 extension ListPosition: Field {
-    package func encode(into writer: inout ByteWriter) { writer.write(self.rawValue) }
+    public func encode(into writer: inout ByteWriter) { writer.write(self.rawValue) }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         guard let position = Self(rawValue: try reader.read()) else { throw .invalid(field: "list position") }
         self = position
     }

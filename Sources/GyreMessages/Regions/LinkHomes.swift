@@ -1,46 +1,46 @@
-package import GyreBase
+public import GyreBase
 
 /// The value of `gyre region add --home`.
-package enum HomeChoice: Field, Hashable, Sendable {
+public enum HomeChoice: Field, Hashable, Sendable {
     /// Strict buckets get no home region, so every region may write them.
     case activeActive
     /// The home region of the strict buckets.
     case region(String)
 
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         switch self {
         case .activeActive: writer.write(String?.none)
         case .region(let name): writer.write(String?.some(name))
         }
     }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         let name = try String?(decoding: &reader)
         self = name.map(Self.region) ?? .activeActive
     }
 }
 
 /// The facts about a cluster from which a first link chooses the home region of the strict buckets.
-package struct LinkStrictness: Field, Hashable, Sendable {
-    package var strictBuckets: [BucketName]
-    package var hasKeys: Bool
+public struct LinkStrictness: Field, Hashable, Sendable {
+    public var strictBuckets: [BucketName]
+    public var hasKeys: Bool
     /// Whether the cluster is already linked to another region.
-    package var isLinked: Bool
+    public var isLinked: Bool
     /// Whether that link was made with `--home none`.
-    package var isActiveActive: Bool
+    public var isActiveActive: Bool
 
-    package init(strictBuckets: [BucketName], hasKeys: Bool, isLinked: Bool, isActiveActive: Bool) {
+    public init(strictBuckets: [BucketName], hasKeys: Bool, isLinked: Bool, isActiveActive: Bool) {
         self.strictBuckets = strictBuckets
         self.hasKeys = hasKeys
         self.isLinked = isLinked
         self.isActiveActive = isActiveActive
     }
 
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         writer.write(self.strictBuckets, self.hasKeys, self.isLinked, self.isActiveActive)
     }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         try self.init(
             strictBuckets: reader.read(), hasKeys: reader.read(), isLinked: reader.read(),
             isActiveActive: reader.read())
@@ -48,20 +48,20 @@ package struct LinkStrictness: Field, Hashable, Sendable {
 }
 
 /// The home regions that both clusters store together with a first link.
-package struct LinkHomes: Field, Hashable, Sendable {
+public struct LinkHomes: Field, Hashable, Sendable {
     /// The records of the buckets that get a home, sorted by name.
-    package let records: [BucketRecord]
+    public let records: [BucketRecord]
     /// Whether the operator has chosen `--home none`.
-    package let isActiveActive: Bool
+    public let isActiveActive: Bool
 
-    package init(records: [BucketRecord], isActiveActive: Bool) {
+    public init(records: [BucketRecord], isActiveActive: Bool) {
         self.records = records
         self.isActiveActive = isActiveActive
     }
 
-    package func encode(into writer: inout ByteWriter) { writer.write(self.records, self.isActiveActive) }
+    public func encode(into writer: inout ByteWriter) { writer.write(self.records, self.isActiveActive) }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         try self.init(records: reader.read(), isActiveActive: reader.read())
         guard zip(self.records, self.records.dropFirst()).allSatisfy({ $0.name < $1.name }) else {
             throw BucketRecord.disorder

@@ -1,11 +1,11 @@
-package import GyreBase
+public import GyreBase
 
 /// A message about regions or the change feed (docs/internals/regions.md).
 ///
 /// It is sent in a frame of kind 0x3F, as a varint that identifies the case, followed by the fields as `Field` encodes
 /// them. A connection between regions begins with a `Hello` whose role is `region` (3). It also carries the frames for
 /// exchanges, tombstones, buckets, access control and published messages.
-package enum RegionMessage: Field, Hashable, Sendable {
+public enum RegionMessage: Field, Hashable, Sendable {
     /// The first message of each end.
     case hello(LinkHello)
     /// The last message on a refused connection. If `by` is set, that region has removed the receiver's region.
@@ -50,7 +50,7 @@ package enum RegionMessage: Field, Hashable, Sendable {
     /// Tells a new member of the same region what the nodes of another region have reported to the sender.
     case remoteNodes(region: UInt64, [RemoteNode])
 
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         // On the wire; never renumber.
         switch self {
         case .hello(let hello): writer.write(UInt64(1), hello)
@@ -76,7 +76,7 @@ package enum RegionMessage: Field, Hashable, Sendable {
         }
     }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         switch try reader.readVarint() {
         case 1: self = try .hello(reader.read())
         case 2: self = try .refused(reason: reader.read(), by: reader.read())

@@ -1,35 +1,35 @@
-package import GyreBase
+public import GyreBase
 
 /// The record of one region, which is replicated to all nodes of all linked regions.
-package struct RegionRecord: GossipedRecord, Field {
+public struct RegionRecord: GossipedRecord, Field {
     /// The maximum number of records, including those of removed regions.
-    package static let countMax = 1_024
+    public static let countMax = 1_024
     /// The maximum number of linked regions, and of seed addresses for each region.
-    package static let (linkedMax, seedsMax) = (16, 8)
-    package static let encodedBytesMin = 7
-    package static let disorder = DecodeError.invalid(field: "region order")
+    public static let (linkedMax, seedsMax) = (16, 8)
+    public static let encodedBytesMin = 7
+    public static let disorder = DecodeError.invalid(field: "region order")
 
     /// A number that distinguishes this cluster from others that have or had the same `region` name.
-    package let name: UInt64
+    public let name: UInt64
     /// The human-readable name of the region.
-    package let region: String
+    public let region: String
     /// Why the region was unlinked; nil while it is linked.
-    package var removal: RemovalCause?
+    public var removal: RemovalCause?
     /// The addresses to try while none of the region's nodes answers, and the version of that list.
-    package var (seeds, seedsVersion): ([String], UInt64)
+    public var (seeds, seedsVersion): ([String], UInt64)
     /// The removed members of the region, sorted. Their messages must be ignored.
-    package var banned: [NodeID] = []
+    public var banned: [NodeID] = []
 
     /// Creates the record of a linked region.
-    package init(name: UInt64, region: String, seeds: [String]) {
+    public init(name: UInt64, region: String, seeds: [String]) {
         (self.name, self.region, self.seeds, self.seedsVersion) = (name, region, seeds, 0)
     }
 
     /// Whether the region is permanently unlinked.
-    package var isRemoved: Bool { self.removal != nil }
+    public var isRemoved: Bool { self.removal != nil }
 
     /// Returns why `text` is not a valid region name, or nil if it is valid.
-    package static func objection(toName text: String) -> String? {
+    public static func objection(toName text: String) -> String? {
         let isName =
             (1...32).contains(text.utf8.count)
             && text.utf8.allSatisfy("abcdefghijklmnopqrstuvwxyz0123456789-_".utf8.contains)
@@ -37,7 +37,7 @@ package struct RegionRecord: GossipedRecord, Field {
             ? nil : "a region name must be 1 to 32 characters (a-z, 0-9, _ and -) and cannot be 'default' or 'none'"
     }
 
-    package func merged(with other: Self) -> Self {
+    public func merged(with other: Self) -> Self {
         func rank(_ one: Self) -> (UInt64, String, String) {
             (one.seedsVersion, one.region, one.seeds.joined(separator: " "))
         }
@@ -47,11 +47,11 @@ package struct RegionRecord: GossipedRecord, Field {
         return later
     }
 
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         writer.write(self.name, self.region, self.removal?.rawValue ?? 0, self.seeds, self.seedsVersion, self.banned)
     }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         self.name = try reader.read()
         self.region = try reader.read()
         let removal: UInt64 = try reader.read()

@@ -1,29 +1,29 @@
-package import GyreBase
+public import GyreBase
 
 /// What a node stores about a node of another region.
-package struct RemoteNode: Field, Hashable, Sendable {
-    package var member: RemoteMember
+public struct RemoteNode: Field, Hashable, Sendable {
+    public var member: RemoteMember
     /// The remote node's last reported incarnation, dot ceiling and supported format. All are 0 before its first
     /// report.
-    package var incarnation: UInt64 = 0
-    package var ceiling: UInt64 = 0
-    package var format: UInt64 = 0
+    public var incarnation: UInt64 = 0
+    public var ceiling: UInt64 = 0
+    public var format: UInt64 = 0
 
-    package init(_ member: RemoteMember) { self.member = member }
+    public init(_ member: RemoteMember) { self.member = member }
 
     /// Whether the remote node has reported progress that a disk with these `incarnations` lacks, as an old copy would.
-    package func isAhead(of incarnations: [NodeIncarnation]) -> Bool {
+    public func isAhead(of incarnations: [NodeIncarnation]) -> Bool {
         guard let index = incarnations.firstIndex(where: { $0.number == self.incarnation }) else {
             return self.incarnation != 0 && incarnations.contains { $0.floor < self.ceiling }
         }
         return incarnations[(index + 1)...].contains { $0.floor < self.ceiling }
     }
 
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         writer.write(self.member, self.incarnation, self.ceiling, self.format)
     }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         self.member = try reader.read()
         self.incarnation = try reader.read()
         self.ceiling = try reader.read()

@@ -1,9 +1,9 @@
-package import GyreBase
+public import GyreBase
 
 /// Why a region is no longer linked. On the wire and on disk; never renumber.
 ///
 /// All causes except `removed` are stored only in the region that they concern.
-package enum RemovalCause: UInt64, Field, Comparable, CaseIterable, Sendable {
+public enum RemovalCause: UInt64, Field, Comparable, CaseIterable, Sendable {
     /// An operator unlinked this region by a command in another region. It also replaces the other causes in formats
     /// that cannot store them.
     case removed = 1
@@ -15,7 +15,7 @@ package enum RemovalCause: UInt64, Field, Comparable, CaseIterable, Sendable {
     case linksOff = 4
 
     /// The name in JSON documents.
-    package var word: String {
+    public var word: String {
         switch self {
         case .removed: "removed"
         case .copy: "copy"
@@ -25,7 +25,7 @@ package enum RemovalCause: UInt64, Field, Comparable, CaseIterable, Sendable {
     }
 
     /// A human-readable sentence that explains the removal of `region`.
-    package func text(for region: String) -> String {
+    public func text(for region: String) -> String {
         switch self {
         case .removed: "region \(region) was removed"
         case .copy: "region \(region) was removed because this cluster is a copy and the original is still linked"
@@ -34,13 +34,13 @@ package enum RemovalCause: UInt64, Field, Comparable, CaseIterable, Sendable {
         }
     }
 
-    package func encode(into writer: inout ByteWriter) { writer.write(self.rawValue) }
+    public func encode(into writer: inout ByteWriter) { writer.write(self.rawValue) }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         guard let cause = Self(rawValue: try reader.read()) else { throw .invalid(field: "removal cause") }
         self = cause
     }
 
     /// Orders causes by raw value. When two records of a region are merged, the greater cause is kept.
-    package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+    public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }

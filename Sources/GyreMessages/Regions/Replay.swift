@@ -1,11 +1,11 @@
-package import GyreBase
-package import GyreCausality
+public import GyreBase
+public import GyreCausality
 
 /// A node's request to its executor to merge the versions of a collection that several regions write
 /// (docs/internals/regions.md#replaying-journals).
-package struct ReplayRequest: Sendable {
+public struct ReplayRequest: Sendable {
     /// What is done under the key's lock.
-    package enum Action: Sendable {
+    public enum Action: Sendable {
         /// Merge another region's journal, or its tail, into the local journal.
         case merge(Siblings)
         /// Replace the siblings of the key with one version, if the key still exists.
@@ -15,17 +15,17 @@ package struct ReplayRequest: Sendable {
         case joinSiblingsAfterDelete
     }
 
-    package let name: ObjectName
-    package let action: Action
+    public let name: ObjectName
+    public let action: Action
 
-    package init(_ name: ObjectName, _ action: Action) {
+    public init(_ name: ObjectName, _ action: Action) {
         self.name = name
         self.action = action
     }
 }
 
 /// How a `ReplayRequest` has ended.
-package enum ReplayOutcome: Equatable, Sendable {
+public enum ReplayOutcome: Equatable, Sendable {
     /// The result is on a majority of the owners.
     case stored
     /// The key already contained all the writes.
@@ -39,23 +39,23 @@ package enum ReplayOutcome: Equatable, Sendable {
 }
 
 /// The answer to a journal tail that depends on writes which the receiver does not have.
-package struct JournalGap: Field, Hashable, Sendable {
+public struct JournalGap: Field, Hashable, Sendable {
     /// The index of the record in its batch.
-    package let place: UInt64
+    public let place: UInt64
     /// The writes that the receiver has.
-    package let context: VersionVector
+    public let context: VersionVector
 
-    package init(place: UInt64, context: VersionVector) {
+    public init(place: UInt64, context: VersionVector) {
         self.place = place
         self.context = context
     }
 
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         writer.write(self.place)
         self.context.encode(into: &writer)
     }
 
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         self.place = try reader.read()
         self.context = try VersionVector(decoding: &reader)
     }

@@ -1,5 +1,5 @@
 /// A state of a large collection that `gyre status` reports. The raw value is the name of a counter in the status report.
-package enum LargeCollectionState: String, CaseIterable, Sendable {
+public enum LargeCollectionState: String, CaseIterable, Sendable {
     /// The collection is writable, and `strict-redis` must be on for its database to stay strict.
     case needsStrictRedis = "large_collections_need_strict_redis"
     /// The collection is read-only because the cluster is linked to another region.
@@ -14,7 +14,7 @@ package enum LargeCollectionState: String, CaseIterable, Sendable {
     case siblings = "large_collections_siblings"
 
     /// Whether one of the nodes that sent `reports` has a collection in this state.
-    package func isReported(in reports: [StatusReport]) -> Bool {
+    public func isReported(in reports: [StatusReport]) -> Bool {
         reports.contains { report in report.counters.contains { $0.name == self.rawValue && $0.value > 0 } }
     }
 }

@@ -1,5 +1,5 @@
 /// Whether the strict guarantee of a bucket holds, and if not, why.
-package enum StrictGuarantee: UInt8, CaseIterable, Sendable {
+public enum StrictGuarantee: UInt8, CaseIterable, Sendable {
     // On the wire; never renumber.
     /// The guarantee holds.
     case inForce = 1
@@ -19,7 +19,7 @@ package enum StrictGuarantee: UInt8, CaseIterable, Sendable {
     case awaitsRepair = 9
 
     /// Whether the bucket is configured to be strict, but the guarantee has not begun.
-    package var isWaiting: Bool {
+    public var isWaiting: Bool {
         switch self {
         case .awaitsRing, .awaitsNodes, .awaitsHints, .awaitsRepair: true
         case .inForce, .hasSiblings, .hasSmallQuorum, .hasFallbacks: false
@@ -27,10 +27,10 @@ package enum StrictGuarantee: UInt8, CaseIterable, Sendable {
     }
 
     /// The state in JSON documents: `in_force`, `waiting` or `off`.
-    package var word: String { self == .inForce ? "in_force" : self.isWaiting ? "waiting" : "off" }
+    public var word: String { self == .inForce ? "in_force" : self.isWaiting ? "waiting" : "off" }
 
     /// Why the bucket is not strict, or what it waits for; nil if the guarantee is in force.
-    package var reason: String? {
+    public var reason: String? {
         switch self {
         case .inForce: nil
         case .hasSiblings: "conflicts=siblings"
@@ -44,20 +44,20 @@ package enum StrictGuarantee: UInt8, CaseIterable, Sendable {
     }
 
     /// The state and its reason as human-readable text.
-    package var text: String {
+    public var text: String {
         guard let reason = self.reason else { return "in force" }
         return self.isWaiting ? "waiting for \(reason)" : "off (\(reason))"
     }
 }
 
 /// The effective strictness of a bucket on the answering node, given the settings and the size of the cluster.
-package struct BucketStrictness: Hashable, Sendable {
+public struct BucketStrictness: Hashable, Sendable {
     /// Whether fallbacks may stand in for the bucket's owners.
-    package let isSloppy: Bool
+    public let isSloppy: Bool
     /// The state of the strict guarantee.
-    package let guarantee: StrictGuarantee
+    public let guarantee: StrictGuarantee
 
-    package init(isSloppy: Bool, guarantee: StrictGuarantee) {
+    public init(isSloppy: Bool, guarantee: StrictGuarantee) {
         self.isSloppy = isSloppy
         self.guarantee = guarantee
     }

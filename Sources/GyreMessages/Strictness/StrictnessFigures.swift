@@ -1,32 +1,32 @@
 /// The statistics about strict keys in one node's status report. They name no buckets, so reading them needs no `list`
 /// permission.
-package struct StrictnessFigures: Hashable, Sendable {
+public struct StrictnessFigures: Hashable, Sendable {
     /// Numbers of Redis databases and of other buckets.
-    package struct Count: Hashable, Sendable {
+    public struct Count: Hashable, Sendable {
         /// Redis databases.
-        package var databases: UInt64 = 0
+        public var databases: UInt64 = 0
         /// Other buckets.
-        package var buckets: UInt64 = 0
+        public var buckets: UInt64 = 0
 
         /// Both together.
-        package var total: UInt64 { self.databases &+ self.buckets }
+        public var total: UInt64 { self.databases &+ self.buckets }
 
         /// Counts one more bucket.
-        package mutating func add(isDatabase: Bool) {
+        public mutating func add(isDatabase: Bool) {
             if isDatabase { self.databases += 1 } else { self.buckets += 1 }
         }
     }
 
     /// The effective value of `strict-redis`.
-    package var isRedisStrict = false
+    public var isRedisStrict = false
     /// Buckets whose guarantee is in force.
-    package var inForce = Count()
+    public var inForce = Count()
     /// Buckets whose guarantee has not begun.
-    package var waiting = Count()
+    public var waiting = Count()
     /// The earliest step that any of the `waiting` buckets waits for.
-    package var wait: StrictGuarantee?
+    public var wait: StrictGuarantee?
     /// Redis databases that are not strict despite `strict-redis`, because of their bucket properties.
-    package var weakenedByProperties: UInt64 = 0
+    public var weakenedByProperties: UInt64 = 0
 
     private enum Name {
         static let setting = "strict_redis"
@@ -39,10 +39,10 @@ package struct StrictnessFigures: Hashable, Sendable {
     }
 
     /// Creates the figures of a node without strict buckets.
-    package init() {}
+    public init() {}
 
     /// Reads `counters` from a report; nil if it has none, like the report of a node that cannot use its store.
-    package init?(_ report: StatusReport) {
+    public init?(_ report: StatusReport) {
         func value(_ name: String) -> UInt64? { report.counters.first { $0.name == name }?.value }
         guard let setting = value(Name.setting) else { return nil }
         self.isRedisStrict = setting != 0
@@ -55,7 +55,7 @@ package struct StrictnessFigures: Hashable, Sendable {
     }
 
     /// The figures as counters of a status report.
-    package var counters: [StatusReport.Counter] {
+    public var counters: [StatusReport.Counter] {
         [
             StatusReport.Counter(name: Name.setting, value: self.isRedisStrict ? 1 : 0),
             StatusReport.Counter(name: Name.databasesInForce, value: self.inForce.databases),

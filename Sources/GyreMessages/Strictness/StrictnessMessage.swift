@@ -1,5 +1,5 @@
 /// What the members of a cluster tell each other about strict keys; safe to lose, repeat and reorder.
-package enum StrictnessMessage: Hashable, Sendable {
+public enum StrictnessMessage: Hashable, Sendable {
     /// Gossip that replicates the `StrictnessRecord`s.
     case table(GossipMessage<StrictnessRecord>)
     /// The sender's progress in switching buckets to strict mode.
@@ -7,10 +7,10 @@ package enum StrictnessMessage: Hashable, Sendable {
 }
 
 /// One node's progress in switching buckets to strict keys.
-package struct SwitchProgress: Hashable, Sendable {
+public struct SwitchProgress: Hashable, Sendable {
     /// The steps of a *round*, one attempt to switch a set of buckets. A node begins a step when all members have
     /// finished the previous one.
-    package enum Stage: UInt8, Comparable, Sendable {
+    public enum Stage: UInt8, Comparable, Sendable {
         // On the wire; never renumber.
         /// The node knows which buckets are switching.
         case started = 0
@@ -22,21 +22,21 @@ package struct SwitchProgress: Hashable, Sendable {
         case repaired = 3
 
         /// Earlier stages are smaller.
-        package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
+        public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
     }
 
     /// The buckets that the node is ready to switch: it uses ballots for them, but their phase is still `notStrict`.
     /// Each is identified by its `StrictnessRecord.fingerprint`.
-    package var candidates: [UInt64]
+    public var candidates: [UInt64]
     /// A hash of the buckets that are switching, the ring and the members; 0 if the node is not in a round.
-    package var round: UInt64
+    public var round: UInt64
     /// The last step of that round that the node has finished.
-    package var stage: Stage
+    public var stage: Stage
     /// Whether the node may store keys of the switching buckets. It does not change from `Stage.delivered` on.
-    package var mayHaveKeys: Bool
+    public var mayHaveKeys: Bool
 
     /// The defaults describe a node that has nothing to switch.
-    package init(candidates: [UInt64] = [], round: UInt64 = 0, stage: Stage = .started, mayHaveKeys: Bool = false) {
+    public init(candidates: [UInt64] = [], round: UInt64 = 0, stage: Stage = .started, mayHaveKeys: Bool = false) {
         self.candidates = candidates
         self.round = round
         self.stage = stage

@@ -1,12 +1,12 @@
-package import GyreBase
+public import GyreBase
 
 /// One fact about strict keys that all nodes of a cluster store. Linked regions do not share these records.
 ///
 /// The state is a counter that only grows, so the merge keeps the larger one
 /// (docs/internals/strict-keys.md#bucket-properties).
-package struct StrictnessRecord: Hashable, Sendable {
+public struct StrictnessRecord: Hashable, Sendable {
     /// The subject of a record.
-    package enum Name: Hashable, Comparable, Sendable {
+    public enum Name: Hashable, Comparable, Sendable {
         /// The `strict-redis` setting. An odd counter means on.
         case redisSetting
         /// The guarantee of one bucket. The counter cycles through the values of `Phase`.
@@ -16,7 +16,7 @@ package struct StrictnessRecord: Hashable, Sendable {
     }
 
     /// The progress of a bucket's switch to strict keys.
-    package enum Phase: UInt64, CaseIterable, Sendable {
+    public enum Phase: UInt64, CaseIterable, Sendable {
         /// Some node may write the bucket without ballots.
         case notStrict = 0
         /// All nodes use ballots, but earlier writes may still be missing on some owners.
@@ -27,39 +27,39 @@ package struct StrictnessRecord: Hashable, Sendable {
 
     /// The largest allowed counter, which is never reached in practice. The value is chosen so that it decodes as off
     /// for `redisSetting`, and as `Phase.notStrict` for a bucket.
-    package static let counterMax: UInt64 = 6 << 59
+    public static let counterMax: UInt64 = 6 << 59
 
-    package let name: Name
+    public let name: Name
     /// 0 stands for a record that was never written.
-    package let counter: UInt64
+    public let counter: UInt64
 
     /// Creates a record; the counter is limited to `counterMax`.
-    package init(name: Name, counter: UInt64) {
+    public init(name: Name, counter: UInt64) {
         self.name = name
         self.counter = min(counter, Self.counterMax)
     }
 
     /// Whether the setting is on. Not valid for a `bucket` record.
-    package var isOn: Bool { !self.counter.isMultiple(of: 2) }
+    public var isOn: Bool { !self.counter.isMultiple(of: 2) }
 
     /// The bucket's phase. Valid only for a `bucket` record.
-    package var phase: Phase { Phase.allCases[Int(self.counter % Self.phaseCount)] }
+    public var phase: Phase { Phase.allCases[Int(self.counter % Self.phaseCount)] }
 
     /// Returns this record of a setting with its counter advanced to mean `isOn`. The counter increases even if the
     /// setting is unchanged.
-    package func turned(on isOn: Bool) -> Self {
+    public func turned(on isOn: Bool) -> Self {
         Self(name: self.name, counter: self.counter + (isOn == self.isOn ? 2 : 1))
     }
 
     /// Returns this `bucket` record with its counter advanced to `phase`. The counter is unchanged if the record is
     /// already in that phase.
-    package func advanced(to phase: Phase) -> Self {
+    public func advanced(to phase: Phase) -> Self {
         let steps = (phase.rawValue + Self.phaseCount - self.phase.rawValue) % Self.phaseCount
         return Self(name: self.name, counter: self.counter + steps)
     }
 
     /// A stable hash of the name and the counter.
-    package var fingerprint: UInt64 {
+    public var fingerprint: UInt64 {
         var buffer = ByteWriter()
         self.encode(into: &buffer)
         return StableHash.xxh3(buffer.finish())
@@ -78,20 +78,20 @@ extension StrictnessRecord: GossipedRecord {
 
     /// The maximum number of records: one for each setting, each Redis database and each bucket that can have
     /// properties.
-    package static let countMax = 2 + BucketName.redisDatabases.count + BucketRecord.countMax
+    public static let countMax = 2 + BucketName.redisDatabases.count + BucketRecord.countMax
     /// The minimum encoded size of a record: the kind and the counter.
-    package static let encodedBytesMin = 2
+    public static let encodedBytesMin = 2
     /// The error for records that are not sorted by name.
-    package static let disorder = DecodeError.invalid(field: "strictness order")
+    public static let disorder = DecodeError.invalid(field: "strictness order")
 
     /// Always false, because a bucket's counter must not start again.
-    package var isRemoved: Bool { false }
+    public var isRemoved: Bool { false }
 
     /// The record with the larger counter.
-    package func merged(with other: Self) -> Self { self.counter < other.counter ? other : self }
+    public func merged(with other: Self) -> Self { self.counter < other.counter ? other : self }
 
     /// Appends the kind, the bucket if there is one, and the counter as a varint.
-    package func encode(into buffer: inout ByteWriter) {
+    public func encode(into buffer: inout ByteWriter) {
         switch self.name {
         case .redisSetting: buffer.writeInteger(Kind.redisSetting)
         case .activeActive: buffer.writeInteger(Kind.activeActive)
@@ -103,7 +103,7 @@ extension StrictnessRecord: GossipedRecord {
     }
 
     /// Reads what `encode` wrote.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let name: Name
         switch try buffer.readFixed(as: UInt8.self) {
         case Kind.redisSetting: name = .redisSetting

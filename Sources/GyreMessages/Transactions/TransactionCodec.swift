@@ -1,28 +1,28 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import NIOCore
+public import NIOCore
 
 extension TransactionID {
     /// Appends coordinator and number, 8 bytes each.
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         writer.writeInteger(self.coordinator.rawValue)
         writer.writeInteger(self.number)
     }
 
     /// Reads what `encode` wrote.
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         self.init(coordinator: try reader.node(), number: try reader.readFixed())
     }
 }
 
 extension DiskNeed {
     /// Appends the need as the last field of a message. `addition` is omitted.
-    package func encodeLast(into writer: inout ByteWriter) {
+    public func encodeLast(into writer: inout ByteWriter) {
         if self != .addition { writer.writeInteger(self.rawValue) }
     }
 
     /// Reads what `encodeLast` wrote.
-    package init(decodingLast reader: inout ByteReader) throws(DecodeError) {
+    public init(decodingLast reader: inout ByteReader) throws(DecodeError) {
         guard reader.readableBytes > 0 else {
             self = .addition
             return
@@ -97,7 +97,7 @@ extension TransactionMessage {
     }
 
     /// Appends the kind, then the fields in declaration order.
-    package func encode(into writer: inout ByteWriter) {
+    public func encode(into writer: inout ByteWriter) {
         writer.writeInteger(self.kind.rawValue)
         switch self {
         case .refused, .renew, .release, .yes, .done, .forget, .validated: break
@@ -140,7 +140,7 @@ extension TransactionMessage {
     }
 
     /// Reads what `encode` wrote.
-    package init(decoding reader: inout ByteReader) throws(DecodeError) {
+    public init(decoding reader: inout ByteReader) throws(DecodeError) {
         switch Kind(rawValue: try reader.readFixed()) {
         case nil: throw .invalid(field: "transaction message")
         case .lock:
@@ -181,13 +181,13 @@ extension TransactionMessage {
 
 extension TransactionRecord {
     /// The two kinds of record that a transaction can have.
-    package enum Kind: UInt8 {
+    public enum Kind: UInt8 {
         // On disk; never renumber.
         case entry = 1
         case decision = 2
 
         /// Appends the key of the record in its table: the transaction ID, then the kind.
-        package func encodeKey(of id: TransactionID, into writer: inout ByteWriter) {
+        public func encodeKey(of id: TransactionID, into writer: inout ByteWriter) {
             id.encode(into: &writer)
             writer.writeInteger(self.rawValue)
         }
@@ -195,11 +195,11 @@ extension TransactionRecord {
 
     private static let version: UInt8 = 1
 
-    package var kind: Kind { if case .entry = self { .entry } else { .decision } }
+    public var kind: Kind { if case .entry = self { .entry } else { .decision } }
 
     /// Appends the version, the fields in declaration order, and a hash of those bytes seeded with the transaction's
     /// number.
-    package func encodeValue(of id: TransactionID, into writer: inout ByteWriter) {
+    public func encodeValue(of id: TransactionID, into writer: inout ByteWriter) {
         let start = writer.writerIndex
         writer.writeInteger(Self.version)
         switch self {
@@ -218,7 +218,7 @@ extension TransactionRecord {
     }
 
     /// Reads what `Kind.encodeKey` and `encodeValue` wrote.
-    package static func read(key: ByteBuffer, value: ByteBuffer) throws(DecodeError) -> (
+    public static func read(key: ByteBuffer, value: ByteBuffer) throws(DecodeError) -> (
         id: TransactionID, record: TransactionRecord
     ) {
         var (key, reader) = (ByteReader(key), ByteReader(value))

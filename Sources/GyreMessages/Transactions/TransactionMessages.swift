@@ -1,68 +1,68 @@
-package import GyreBase
-package import GyreCausality
+public import GyreBase
+public import GyreCausality
 
 /// Identifies one attempt at a transaction.
-package struct TransactionID: Hashable, Comparable, Sendable {
+public struct TransactionID: Hashable, Comparable, Sendable {
     /// The node that received the client's request.
-    package let coordinator: NodeID
+    public let coordinator: NodeID
     /// A sequence number that starts at a different value in each incarnation of the coordinator.
-    package let number: UInt64
+    public let number: UInt64
 
-    package init(coordinator: NodeID, number: UInt64) { (self.coordinator, self.number) = (coordinator, number) }
+    public init(coordinator: NodeID, number: UInt64) { (self.coordinator, self.number) = (coordinator, number) }
 
     // swift-format-ignore: NoLeadingUnderscores
     /// The hash function that `Dictionary` and `Set` call.
-    package func _rawHashValue(seed: Int) -> Int {
+    public func _rawHashValue(seed: Int) -> Int {
         tableHash(self.number, seed: tableHash(self.coordinator.rawValue, seed: seed))
     }
 
-    package static func < (a: Self, b: Self) -> Bool { (a.coordinator, a.number) < (b.coordinator, b.number) }
+    public static func < (a: Self, b: Self) -> Bool { (a.coordinator, a.number) < (b.coordinator, b.number) }
 }
 
 /// How a transaction ends.
-package enum TransactionOutcome: UInt8, Sendable {
+public enum TransactionOutcome: UInt8, Sendable {
     // On disk and on the wire; never renumber.
     case commit = 1
     case abort = 2
 }
 
 /// The number of a Paxos proposal.
-package struct Ballot: Hashable, Comparable, Sendable {
+public struct Ballot: Hashable, Comparable, Sendable {
     /// The coordinator's ballot, which skips the prepare phase of Paxos.
-    package static let zero = Ballot(round: 0, nonce: 0)
+    public static let zero = Ballot(round: 0, nonce: 0)
 
     /// Higher than every round that the proposer has seen.
-    package let round: UInt32
+    public let round: UInt32
     /// A random number, so that different proposers and different incarnations of one proposer never share a ballot.
-    package let nonce: UInt64
+    public let nonce: UInt64
 
-    package init(round: UInt32, nonce: UInt64) { (self.round, self.nonce) = (round, nonce) }
+    public init(round: UInt32, nonce: UInt64) { (self.round, self.nonce) = (round, nonce) }
 
-    package static func < (a: Self, b: Self) -> Bool { (a.round, a.nonce) < (b.round, b.nonce) }
+    public static func < (a: Self, b: Self) -> Bool { (a.round, a.nonce) < (b.round, b.nonce) }
 }
 
 /// An outcome that is proposed under a ballot.
-package struct Proposal: Hashable, Sendable {
+public struct Proposal: Hashable, Sendable {
     /// The coordinator's proposal: to commit, under ballot zero.
-    package static let first = Proposal(.commit, .zero)
+    public static let first = Proposal(.commit, .zero)
 
-    package let outcome: TransactionOutcome
-    package let ballot: Ballot
+    public let outcome: TransactionOutcome
+    public let ballot: Ballot
 
-    package init(_ outcome: TransactionOutcome, _ ballot: Ballot) { (self.outcome, self.ballot) = (outcome, ballot) }
+    public init(_ outcome: TransactionOutcome, _ ballot: Ballot) { (self.outcome, self.ballot) = (outcome, ballot) }
 }
 
 /// The nodes of a transaction.
-package struct Parties: Hashable, Sendable {
+public struct Parties: Hashable, Sendable {
     /// The owners that were asked to prepare.
-    package let holders: [NodeID]
+    public let holders: [NodeID]
     /// The owners of the first written key. A majority of them decides the outcome.
-    package let deciders: [NodeID]
+    public let deciders: [NodeID]
 
-    package init(holders: [NodeID], deciders: [NodeID]) { (self.holders, self.deciders) = (holders, deciders) }
+    public init(holders: [NodeID], deciders: [NodeID]) { (self.holders, self.deciders) = (holders, deciders) }
 
     /// Holders and deciders, each once.
-    package var all: [NodeID] {
+    public var all: [NodeID] {
         var all = self.holders
         for node in self.deciders where !self.holders.contains(node) { all.append(node) }
         return all
@@ -70,7 +70,7 @@ package struct Parties: Hashable, Sendable {
 }
 
 /// What nodes say to each other about a transaction (docs/internals/transactions.md).
-package enum TransactionMessage: Hashable, Sendable {
+public enum TransactionMessage: Hashable, Sendable {
     /// Keep the first `keep` locks that the transaction holds, then lock `names` in order until one is unavailable. If
     /// `waits` is true, wait in the queue for the first of `names`.
     case lock(round: UInt32, keep: UInt32, names: [ObjectName], waits: Bool)
@@ -120,7 +120,7 @@ package enum TransactionMessage: Hashable, Sendable {
 }
 
 /// What a node keeps on its disk about a transaction.
-package enum TransactionRecord: Hashable, Sendable {
+public enum TransactionRecord: Hashable, Sendable {
     /// The keys that this node has locked for a prepared transaction, and the records that it merges if the transaction
     /// commits.
     case entry(Parties, names: [ObjectName], records: [NamedRecord])

@@ -1,22 +1,22 @@
-package import GyreBase
-package import GyreCausality
+public import GyreBase
+public import GyreCausality
 
 /// The size limits of one transaction.
-package enum TransactionLimits {
+public enum TransactionLimits {
     /// The maximum number of keys that a transaction locks.
-    package static let keysMax = 131_072
+    public static let keysMax = 131_072
     /// The maximum number of keys that the previous release can decode in a transaction's messages and records.
-    package static let previousKeysMax = 16_384
+    public static let previousKeysMax = 16_384
     /// The maximum number of keys that are locked, written, merged or hinted in one step.
-    package static let pieceKeys = 1_024
+    public static let pieceKeys = 1_024
     /// The maximum total size of the records that a transaction writes.
-    package static let bytesMax = 64 << 20
+    public static let bytesMax = 64 << 20
 }
 
 /// What the executor asks of its own node about a transaction; never on the wire.
 ///
 /// The reply is `stored` or a failure. After `exists` nothing has happened, and another attempt may succeed.
-package enum TransactionRequest: Sendable {
+public enum TransactionRequest: Sendable {
     /// Begins a transaction and locks these keys, which must be sorted. A get whose `lock` is this ID can then read
     /// them. Fails with `timeout` if a key stays locked by another request. With `defersValidation`, a read may return
     /// a stale record, and the commit then fails with `conflict`.
@@ -36,11 +36,11 @@ package enum TransactionRequest: Sendable {
 }
 
 /// The version of a key that a read has found, without the value.
-package struct KeyVersion: Hashable, Sendable {
+public struct KeyVersion: Hashable, Sendable {
     /// The dot of the value that the read returned; nil if there was no value.
-    package let stamp: Dot?
+    public let stamp: Dot?
     /// All writes up to the read, including deleted and hidden ones.
-    package let context: VersionVector
+    public let context: VersionVector
 
-    package init(stamp: Dot?, context: VersionVector) { (self.stamp, self.context) = (stamp, context) }
+    public init(stamp: Dot?, context: VersionVector) { (self.stamp, self.context) = (stamp, context) }
 }

@@ -28,7 +28,7 @@ private enum AccessChange {
 /// The node does not authorize these requests. The connection checks them against `accessTable` first.
 extension Node {
     /// The users and permissions that are in force on this node.
-    package var accessTable: AccessTable { self.access.spread.table }
+    public var accessTable: AccessTable { self.access.spread.table }
 
     /// Handles a request about users or the access mode. It is never forwarded, because every node has the whole table.
     mutating func onAccess(_ request: AccessRequest, _ target: ReplyTarget) {

@@ -1,51 +1,51 @@
-package import GyreBase
-package import GyreMessages
-package import NIOCore
+public import GyreBase
+public import GyreMessages
+public import NIOCore
 
 /// The stored users cannot be decoded, although their checksum is correct.
-package struct AccessDocumentError: Error, Equatable, Sendable, CustomStringConvertible {
+public struct AccessDocumentError: Error, Equatable, Sendable, CustomStringConvertible {
     /// What is wrong with the bytes.
-    package let reason: DecodeError
+    public let reason: DecodeError
 
-    package init(reason: DecodeError) { self.reason = reason }
+    public init(reason: DecodeError) { self.reason = reason }
 
-    package var description: String {
+    public var description: String {
         "cannot read the stored users (\(self.reason)); either a newer version of Gyre wrote them or this is a bug"
     }
 }
 
 /// The cluster's access mode and its users, as known to one node.
-package struct AccessTable: Equatable, Sendable, GossipedRecords {
+public struct AccessTable: Equatable, Sendable, GossipedRecords {
     /// The maximum number of users. Removed users do not count.
-    package static let usersMax = 1_024
+    public static let usersMax = 1_024
     /// Once the document exceeds this size, only changes that revoke rights are accepted.
-    package static let documentBytesMax = 8 << 20
+    public static let documentBytesMax = 8 << 20
 
     private var known = RecordTable<AccessRecord>()
     /// The minimum mode that this node enforces, regardless of the cluster's mode.
     let leastMode: AccessMode
     /// The mode in force on this node: the stricter of `leastMode` and the cluster's mode.
-    package private(set) var mode: AccessMode
+    public private(set) var mode: AccessMode
     /// The rights of each user, including removed users. The dictionary's order never affects behavior.
     private var rights: [UserName: UserRights] = [:]
 
     /// The records, sorted by name, at most `AccessRecord.countMax`.
-    package var records: [AccessRecord] { self.known.records }
+    public var records: [AccessRecord] { self.known.records }
     /// The records with their origins.
-    package var contents: RecordBatch<AccessRecord> { self.known.contents }
+    public var contents: RecordBatch<AccessRecord> { self.known.contents }
     /// The stable hash of all records. It is equal on nodes that have the same records, and differs after each change.
-    package var hash: UInt64 { self.known.hash }
+    public var hash: UInt64 { self.known.hash }
     /// The table's encoding on disk.
-    package var document: ByteBuffer { self.known.document }
+    public var document: ByteBuffer { self.known.document }
 
     /// Creates a table without users, in which the cluster's mode is off.
-    package init(leastMode: AccessMode = .off) {
+    public init(leastMode: AccessMode = .off) {
         self.leastMode = leastMode
         self.mode = leastMode
     }
 
     /// Decodes a stored table. The table is empty if `document` is nil.
-    package init(document: ByteBuffer?, leastMode: AccessMode = .off) throws(AccessDocumentError) {
+    public init(document: ByteBuffer?, leastMode: AccessMode = .off) throws(AccessDocumentError) {
         self.init(leastMode: leastMode)
         do { self.known = try RecordTable(document: document) } catch { throw AccessDocumentError(reason: error) }
         self.noteRights()
@@ -53,11 +53,11 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
 
     /// Merges permanent records that are sorted by name, and returns whether the table changed.
     @discardableResult
-    package mutating func merge(sorted news: [AccessRecord]) -> Bool { self.merge(RecordBatch(permanent: news)) }
+    public mutating func merge(sorted news: [AccessRecord]) -> Bool { self.merge(RecordBatch(permanent: news)) }
 
     /// Merges a batch, and returns whether the table changed.
     @discardableResult
-    package mutating func merge(_ news: RecordBatch<AccessRecord>) -> Bool {
+    public mutating func merge(_ news: RecordBatch<AccessRecord>) -> Bool {
         guard self.known.merge(news) else { return false }
         self.noteRights()
         return true
@@ -70,7 +70,7 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
     }
 
     /// The record that sets the cluster's mode, or nil if the mode was never set.
-    package var modeRecord: AccessModeRecord? {
+    public var modeRecord: AccessModeRecord? {
         guard case .mode(let record)? = self.records.first else { return nil }
         return record
     }
@@ -82,13 +82,13 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
     var linkAccess: LinkAccess { LinkAccess(stored: self.modeRecord?.mode, least: self.leastMode) }
 
     /// The record of a user, even if the user was removed.
-    package subscript(_ name: UserName) -> UserRecord? {
+    public subscript(_ name: UserName) -> UserRecord? {
         guard case .user(let record)? = self.known[.user(name)] else { return nil }
         return record
     }
 
     /// A user's permissions and credentials, or nil if the user does not exist or was removed.
-    package func rights(of name: UserName) -> UserRights? {
+    public func rights(of name: UserName) -> UserRights? {
         guard let rights = self.rights[name], !rights.isRemoved else { return nil }
         return rights
     }
@@ -97,7 +97,7 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
     var userCount: Int { self.rights.values.count { !$0.isRemoved } }
 
     /// The users that were added, changed or removed since the table was `before`, sorted by name.
-    package func changedUsers(since before: AccessTable) -> [UserName] {
+    public func changedUsers(since before: AccessTable) -> [UserName] {
         let present = self.rights.keys.filter { self.rights(of: $0) != before.rights(of: $0) }
         // A node that has missed a removal may learn of it only after the record is forgotten.
         let forgotten = before.rights.keys.filter { self.rights[$0] == nil && before.rights(of: $0) != nil }
@@ -105,7 +105,7 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
     }
 
     /// The users that have not been removed, sorted by name.
-    package var reports: [UserReport] {
+    public var reports: [UserReport] {
         self.records.compactMap { record in
             guard case .user(let user) = record, let rights = self.rights(of: user.name) else { return nil }
             return UserReport(user.name, rights)
@@ -124,13 +124,13 @@ package struct AccessTable: Equatable, Sendable, GossipedRecords {
     /// Mode `off` makes logins optional, but a user that has logged in is still held to its rights. A certificate that
     /// names a user who was never added is not a login, so that clients can have certificates before the cluster has
     /// users.
-    package func mode(for user: UserName?) -> AccessMode {
+    public func mode(for user: UserName?) -> AccessMode {
         guard self.mode == .off, let user, self.rights[user] != nil else { return self.mode }
         return .on
     }
 
     /// Decides whether a connection's user has the grants for `need`. `user` is nil if it has not logged in.
-    package func decision(for user: UserName?, _ need: AccessNeed) -> AccessDecision {
+    public func decision(for user: UserName?, _ need: AccessNeed) -> AccessDecision {
         let mode = self.mode(for: user)
         guard mode != .off, let reason = self.objection(to: user, need) else { return .allowed }
         return mode == .audit ? .allowedButWouldBeDenied(reason) : .denied(reason)

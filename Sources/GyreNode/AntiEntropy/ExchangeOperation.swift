@@ -1,46 +1,46 @@
-package import GyreBase
+public import GyreBase
 import GyreMerkle
 import GyreMessages
 import NIOCore
 
 /// How partitions are compared with other owners.
-package struct ExchangeOptions: Sendable {
+public struct ExchangeOptions: Sendable {
     /// Whether partitions are compared periodically, in addition to requested repairs.
-    package var hasRounds = true
+    public var hasRounds = true
     /// Whether a refused hint or forgotten promises (`OpenFloor`) lead to a comparison. Only simulations turn this off,
     /// to test other mechanisms by themselves.
-    package var comparesMissedWrites = true
+    public var comparesMissedWrites = true
     /// Each partition is compared with each other owner about this often.
-    package var interval = TimeSpan.seconds(600)
+    public var interval = TimeSpan.seconds(600)
     /// The maximum number of concurrent background exchanges that this node leads.
-    package var backgroundMax = 2
+    public var backgroundMax = 2
     /// The maximum number of concurrent exchanges that this node leads for a repair.
-    package var repairMax = 8
+    public var repairMax = 8
     /// The maximum number of other nodes' exchanges that are served concurrently. Further requests get `overloaded`.
-    package var servedMax = 64
+    public var servedMax = 64
     /// The maximum number of merges in flight for other nodes' exchanges. Further requests get `overloaded`. These
     /// merges count toward the node's limit on requests in flight, most of which is meant for clients.
-    package var servedWorkMax = 4_096
+    public var servedWorkMax = 4_096
     /// The timeout for an answer.
-    package var timeout = TimeSpan.seconds(5)
+    public var timeout = TimeSpan.seconds(5)
     /// The timeout for the request for the Merkle root, which the peer answers from memory. A missing answer usually
     /// means that the peer is not connected to this node yet.
-    package var rootTimeout = TimeSpan.seconds(1)
+    public var rootTimeout = TimeSpan.seconds(1)
     /// Extra time that is added to `timeout` if the answer may contain stored records, whose size is not known in
     /// advance.
-    package var recordsAllowance = TimeSpan.zero
+    public var recordsAllowance = TimeSpan.zero
     /// The limit on the bytes that exchanges send and receive per second.
-    package var bytesPerSecond: Int64 = 64 << 20
+    public var bytesPerSecond: Int64 = 64 << 20
     /// The maximum number of records in one message.
-    package var batchMax = 256
+    public var batchMax = 256
     /// The maximum total size of the records in one message. A message can always carry at least one record.
-    package var batchBytesMax = 1 << 20
+    public var batchBytesMax = 1 << 20
     /// Exchanges pause for nine tenths of each second while clients wait longer than this on average.
-    package var yieldAbove = TimeSpan.milliseconds(20)
+    public var yieldAbove = TimeSpan.milliseconds(20)
     /// How long a repair waits for trees that are still being built.
-    package var buildTimeout = TimeSpan.seconds(120)
+    public var buildTimeout = TimeSpan.seconds(120)
 
-    package init() {}
+    public init() {}
 
     /// The number of records to read in the first batch, before their typical size is known.
     static let firstReads = 16

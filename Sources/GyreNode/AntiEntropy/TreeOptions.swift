@@ -1,23 +1,23 @@
-package import GyreBase
+public import GyreBase
 
 /// Options for maintaining the Merkle trees and scanning the store.
-package struct TreeOptions: Sendable {
+public struct TreeOptions: Sendable {
     /// Whether Merkle trees are maintained. Anti-entropy requires them.
-    package var isOn = true
+    public var isOn = true
     /// The maximum number of objects in one scan. A scan that reaches this limit before it completes one Merkle leaf is
     /// repeated with twice the limit.
-    package var scanCountMax = 1_024
+    public var scanCountMax = 1_024
     /// The size of the records after which a scan ends. It is doubled in the same way.
-    package var scanBytesMax = 1 << 20
+    public var scanBytesMax = 1 << 20
     /// How long one pass of the scrub over the whole store takes.
-    package var scrubPeriod = TimeSpan.seconds(24 * 3_600)
+    public var scrubPeriod = TimeSpan.seconds(24 * 3_600)
     /// The size of the logged changes at which the trees are stored again. It limits the work after a crash.
-    package var logBytesMax = 16 << 20
+    public var logBytesMax = 16 << 20
 
     /// How often the position of the scrub is stored.
     static let scrubStoreInterval = TimeSpan.seconds(10)
 
-    package init() {}
+    public init() {}
 }
 
 /// One leaf of one partition.

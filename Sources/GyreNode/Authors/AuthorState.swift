@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 import GyreStorage
 
 /// The state with which a node decides when its author ID, the ID in its dots, must change
@@ -43,7 +43,7 @@ struct AuthorState {
 
 extension NodeID {
     /// The node that uses or has used this author ID, if exactly one of `nodes` matches.
-    package func writer(among nodes: [NodeID]) -> NodeID? {
+    public func writer(among nodes: [NodeID]) -> NodeID? {
         if nodes.contains(self) { return self }
         let matches = Set(nodes.filter { $0.rawValue >> 32 == self.rawValue >> 32 })
         return matches.count == 1 ? matches.first : nil

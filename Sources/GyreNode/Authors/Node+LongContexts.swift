@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
 import GyreMembership
 import GyreMessages
@@ -74,7 +74,7 @@ extension Node {
     }
 
     /// The key whose long context `gyre status` warns about.
-    package var longContextKey: ObjectName? {
+    public var longContextKey: ObjectName? {
         self.now.instant < self.authors.longContext.until ? self.authors.longContext.name : nil
     }
 

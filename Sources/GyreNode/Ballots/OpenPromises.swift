@@ -1,6 +1,6 @@
 import GyreBase
 import GyreCausality
-package import GyreMessages
+public import GyreMessages
 import GyreRing
 import NIOCore
 
@@ -57,7 +57,7 @@ extension Node {
     }
 
     /// Whether an earlier write could still take effect if nothing is written under the lock of this request.
-    package mutating func leavesPromiseOpen(_ id: RequestID) -> Bool {
+    public mutating func leavesPromiseOpen(_ id: RequestID) -> Bool {
         guard let index = self.locks.tags[id].flatMap({ self.locks.index(of: $0) }) else { return true }
         return self.locks[index].strict?.leavesPromiseOpen ?? false
     }

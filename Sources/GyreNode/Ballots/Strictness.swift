@@ -3,12 +3,12 @@ import GyreCausality
 import GyreMembership
 import GyreMessages
 import GyreRing
-package import NIOCore
+public import NIOCore
 
 /// Which requests use ballots, and how they enter the protocol (docs/internals/strict-keys.md).
 extension Node {
     /// Whether this node runs the requests of a bucket by the protocol of strict keys.
-    package mutating func usesBallots(in bucket: ByteBuffer) -> Bool {
+    public mutating func usesBallots(in bucket: ByteBuffer) -> Bool {
         let properties = self.buckets.table.properties(of: bucket)
         return self.usesBallots(in: bucket, with: properties, isRedisStrict: self.strictness.isRedisStrict)
     }

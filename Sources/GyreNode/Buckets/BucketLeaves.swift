@@ -1,6 +1,6 @@
-package import GyreBase
-package import GyreMerkle
-package import NIOCore
+public import GyreBase
+public import GyreMerkle
+public import NIOCore
 
 /// The number of live keys that a set of buckets (see `BucketSets`) has in one Merkle leaf. It is packed into 32 bits
 /// that sort by set and leaf.
@@ -26,10 +26,10 @@ struct LeafCount: Hashable, Sendable {
 ///
 /// The index may include a leaf in which the bucket no longer has a key, but it never omits a leaf that has one. It
 /// receives changes and scans in the same order as the trees. An expired key counts as live until it is collected.
-package struct BucketLeaves: Sendable {
+public struct BucketLeaves: Sendable {
     /// The maximum number of counts per partition, at 4 bytes each. Above it, the buckets that occupy the most leaves
     /// are merged into one set, `BucketSets.crowd`.
-    package static let countsMax = 16_384
+    public static let countsMax = 16_384
     private static let all = MerkleShape.leavesPerPartition
 
     let shape: MerkleShape
@@ -41,7 +41,7 @@ package struct BucketLeaves: Sendable {
     var nextLeaves: [Int]
 
     /// Creates an index in which no leaf has been scanned yet.
-    package init(shape: MerkleShape, countsMax: Int = Self.countsMax) {
+    public init(shape: MerkleShape, countsMax: Int = Self.countsMax) {
         self.shape = shape
         self.countsMax = countsMax
         self.counts = [[LeafCount]](repeating: [], count: shape.partitionCount)
@@ -51,7 +51,7 @@ package struct BucketLeaves: Sendable {
     // MARK: - Changes
 
     /// Records that a key became live or ceased to be live.
-    package mutating func onChange(_ name: ObjectName, isLive: Bool) {
+    public mutating func onChange(_ name: ObjectName, isLive: Bool) {
         let partition = self.shape.partition(of: name.token)
         let leaf = self.shape.leaf(of: name.token)
         guard leaf < self.nextLeaves[partition] else { return }
@@ -63,19 +63,19 @@ package struct BucketLeaves: Sendable {
     }
 
     /// Marks all partitions as fully indexed and empty, for a new store.
-    package mutating func markEmpty() {
+    public mutating func markEmpty() {
         for partition in self.counts.indices { self.clear(partition, nextLeaf: Self.all) }
     }
 
     /// Records that all objects of a partition were removed.
-    package mutating func markEmpty(_ partition: Int) { self.clear(partition, nextLeaf: self.nextLeaves[partition]) }
+    public mutating func markEmpty(_ partition: Int) { self.clear(partition, nextLeaf: self.nextLeaves[partition]) }
 
     /// Resets a partition before it is scanned from its first leaf.
-    package mutating func beginBuild(_ partition: Int) { self.clear(partition, nextLeaf: 0) }
+    public mutating func beginBuild(_ partition: Int) { self.clear(partition, nextLeaf: 0) }
 
     /// Replaces the counts of `leaves` with the live objects that a scan found. As with `MerkleForest`, scans and
     /// changes must be reported in the order in which they happened.
-    package mutating func onScanned(_ partition: Int, leaves: Range<Int>, living: [ObjectName]) {
+    public mutating func onScanned(_ partition: Int, leaves: Range<Int>, living: [ObjectName]) {
         guard leaves.lowerBound <= self.nextLeaves[partition], leaves.upperBound <= Self.all else { return }
         var places: [UInt32] = []
         places.reserveCapacity(living.count)
@@ -111,18 +111,18 @@ package struct BucketLeaves: Sendable {
     // MARK: - Queries
 
     /// The first leaf of `partition` that must still be scanned; nil when all are known.
-    package func nextLeaf(of partition: Int) -> Int? {
+    public func nextLeaf(of partition: Int) -> Int? {
         let next = self.nextLeaves[partition]
         return next < Self.all ? next : nil
     }
 
     /// The total number of stored counts, at 4 bytes each.
-    package var storedCounts: Int { self.counts.reduce(0) { $0 + $1.count } }
+    public var storedCounts: Int { self.counts.reduce(0) { $0 + $1.count } }
 
     /// Returns the token ranges between `first` and `last` that may contain live keys of `bucket`, and the token at
     /// which to continue. The ranges cover at most `leavesMax` leaves. The unscanned part of a partition counts as one
     /// leaf.
-    package func runs(
+    public func runs(
         of bucket: ByteBuffer, from first: Token, through last: Token, leavesMax: Int
     ) -> (runs: [ClosedRange<Token>], next: Token?) {
         let set = self.sets.set(of: bucket)

@@ -1,7 +1,7 @@
-package import GyreBase
+public import GyreBase
 import GyreMerkle
 import GyreMessages
-package import NIOCore
+public import NIOCore
 
 /// The document that preserves `BucketLeaves` across a clean shutdown. Its format is frozen
 /// (docs/internals/storage-format.md).
@@ -11,11 +11,11 @@ package import NIOCore
 extension BucketLeaves {
     private static let version: UInt8 = 1
     /// A larger document is not written, and the next incarnation scans the store instead.
-    package static let documentBytesMax = 64 << 20
+    public static let documentBytesMax = 64 << 20
 
     /// Encodes the index, or returns nil if the document would be too large. `root` returns the root of a partition's
     /// tree, or nil if it has none.
-    package func document(root: (Int) -> UInt64?) -> ByteBuffer? {
+    public func document(root: (Int) -> UInt64?) -> ByteBuffer? {
         var writer = ByteWriter()
         writer.writeInteger(Self.version)
         writer.writeInteger(UInt32(self.shape.partitionCount))
@@ -45,7 +45,7 @@ extension BucketLeaves {
     }
 
     /// Loads the partitions whose root is unchanged from a document. An invalid document leaves the index unchanged.
-    package mutating func read(_ document: ByteBuffer, root: (Int) -> UInt64?) throws(DecodeError) {
+    public mutating func read(_ document: ByteBuffer, root: (Int) -> UInt64?) throws(DecodeError) {
         var rest = ByteReader(document)
         guard try rest.readFixed(as: UInt8.self) == Self.version else { throw .invalid(field: "leaves version") }
         guard try rest.readFixed(as: UInt32.self) == UInt32(self.shape.partitionCount) else {

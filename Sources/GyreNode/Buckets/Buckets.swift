@@ -9,7 +9,7 @@ import NIOCore
 /// (docs/internals/strict-keys.md#bucket-properties).
 extension Node {
     /// The bucket properties that are in force on this node.
-    package var bucketTable: BucketTable { self.buckets.table }
+    public var bucketTable: BucketTable { self.buckets.table }
 
     /// Answers with all buckets that have properties. Bucket requests are never forwarded, because every node has the
     /// whole table.

@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
 import GyreMessages
 import GyreStorage
@@ -162,7 +162,7 @@ extension Node {
 /// Finds the hashes whose fields have all expired. See `ExpiredHashes`.
 extension Node {
     /// Returns the hashes that this node should remove, if their fields have indeed all expired.
-    package mutating func takeExpiredHashes() -> [ObjectName] {
+    public mutating func takeExpiredHashes() -> [ObjectName] {
         defer { self.expiry.hashes.found = [] }
         return self.expiry.hashes.found
     }

@@ -1,36 +1,36 @@
-package import GyreBase
+public import GyreBase
 import GyreMessages
 import GyreStorage
 
 /// Options for the garbage collection of tombstones and expired values.
-package struct DeletionOptions: Sendable {
+public struct DeletionOptions: Sendable {
     /// Above this many members, the pause between rounds without a backlog is at least `retryInterval` × members / 2.
     static let unspacedMembersMax = 5
     /// The maximum number of records whose siblings one owner joins after a round. The others wait for a later round.
     static let joinsMax = 64
 
     /// The pause after a round that found no tombstones. It avoids needless messages to the members.
-    package var restInterval = TimeSpan.seconds(10)
+    public var restInterval = TimeSpan.seconds(10)
     /// The pause after a round that failed, or that found only tombstones that some owners lack.
-    package var retryInterval = TimeSpan.seconds(1)
+    public var retryInterval = TimeSpan.seconds(1)
     /// The timeout of a round. The operations that a round waits for end within the longest client deadline.
-    package var roundTimeout = TimeSpan.seconds(120)
+    public var roundTimeout = TimeSpan.seconds(120)
     /// A tombstone that rounds have not removed within this time is sent to the other regions. If nil, only the
     /// periodic comparison sends it.
-    package var lingerDelay: TimeSpan? = .seconds(10)
+    public var lingerDelay: TimeSpan? = .seconds(10)
     /// The limit on the tombstones that one owner lists in a round. It starts at `countLeast`, and grows to `countMax`
     /// while there is a backlog.
-    package var countLeast = 4_096
-    package var countMax = 32_768
+    public var countLeast = 4_096
+    public var countMax = 32_768
     /// The delay between a value's expiry and its removal. It exceeds the clock skew, so that all replicas agree that
     /// the value has expired.
-    package var expiryDelay = TimeSpan.seconds(120)
+    public var expiryDelay = TimeSpan.seconds(120)
     /// The maximum number of objects whose expired values are removed in one batch.
-    package var expiredMax = 1_024
+    public var expiredMax = 1_024
     /// How often a node looks for expired values.
-    package var expiryInterval = TimeSpan.seconds(1)
+    public var expiryInterval = TimeSpan.seconds(1)
 
-    package init() {}
+    public init() {}
 }
 
 /// The key and digest of a tombstone at the time when this node listed it.

@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 import GyreMembership
 import GyreMessages
 import GyreRing
@@ -10,7 +10,7 @@ import GyreRing
 /// or sent only if `hasAdoptedCurrent` is true.
 extension Node {
     /// The format that a program must support to open the data directory, or to be a peer of this node.
-    package var diskFormat: FormatVersion { self.hasAdoptedCurrent ? .current : .previous }
+    public var diskFormat: FormatVersion { self.hasAdoptedCurrent ? .current : .previous }
 
     /// Adopts the current format if all members are up, all nodes of all regions read it, and no member holds the
     /// previous one.

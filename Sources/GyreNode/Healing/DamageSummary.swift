@@ -1,16 +1,16 @@
-package import GyreBase
+public import GyreBase
 
 /// What a node's store has lost and not yet recovered.
-package struct DamageSummary: Hashable, Sendable {
+public struct DamageSummary: Hashable, Sendable {
     /// The token ranges from which records may be missing, in ascending order.
-    package var ranges: [ClosedRange<Token>] = []
+    public var ranges: [ClosedRange<Token>] = []
     /// The keys whose records are corrupt, in storage order.
-    package var corruptKeys: [ObjectName] = []
+    public var corruptKeys: [ObjectName] = []
     /// The keys in `ranges` of which a salvage has kept a record that may be outdated, in storage order.
-    package var suspectKeys: [ObjectName] = []
+    public var suspectKeys: [ObjectName] = []
     /// Whether the store was kept although it is an outdated copy.
-    package var mayHaveRevived = false
+    public var mayHaveRevived = false
 
     /// Whether there is nothing to report.
-    package var isEmpty: Bool { self == DamageSummary() }
+    public var isEmpty: Bool { self == DamageSummary() }
 }

@@ -1,14 +1,14 @@
 import GyreBase
-package import GyreMembership
+public import GyreMembership
 
 /// A node's fault, if any, and its reaction to it.
-package struct NodeHealth: Hashable, Sendable {
+public struct NodeHealth: Hashable, Sendable {
     /// Nil for a healthy node.
-    package let fault: HealthFault?
+    public let fault: HealthFault?
     /// Whether the node asks its clients to use other nodes.
-    package let shedsClients: Bool
+    public let shedsClients: Bool
 
-    package init(fault: HealthFault?, shedsClients: Bool) {
+    public init(fault: HealthFault?, shedsClients: Bool) {
         self.fault = fault
         self.shedsClients = shedsClients
     }

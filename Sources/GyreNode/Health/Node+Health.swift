@@ -10,7 +10,7 @@ extension Node {
     private static let reportMemory = TimeSpan.seconds(2)
 
     /// The node's own health.
-    package var health: NodeHealth { self.monitor.health }
+    public var health: NodeHealth { self.monitor.health }
 
     /// Whether the node refuses all work that needs its disk.
     var isStalled: Bool { self.monitor.health.shedsClients && self.monitor.health.fault == .stalledDisk }

@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
 import GyreMessages
 import NIOCore
@@ -107,7 +107,7 @@ extension Node {
     // MARK: - Choosing
 
     /// The peers that this node asks last, sorted.
-    package var slowPeers: [NodeID] { self.peers.watch.peers.map(\.node).filter { self.isAvoided($0) } }
+    public var slowPeers: [NodeID] { self.peers.watch.peers.map(\.node).filter { self.isAvoided($0) } }
 
     var avoidsAnyPeer: Bool { self.peers.watch.slowCount > 0 || !self.peers.degraded.isEmpty }
 

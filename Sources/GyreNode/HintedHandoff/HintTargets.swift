@@ -1,25 +1,25 @@
-package import GyreBase
+public import GyreBase
 import GyreStorage
 import NIOCore
 
 /// How hints are delivered (hinted handoff, Dynamo §4.6).
-package struct HandoffOptions: Sendable {
+public struct HandoffOptions: Sendable {
     /// The maximum number of hints in flight to one target.
-    package var batchMax = 128
+    public var batchMax = 128
     /// The maximum total size of the records in one batch. A batch always includes at least one record.
-    package var batchBytesMax = 256 << 10
+    public var batchBytesMax = 256 << 10
     /// The maximum bytes per second delivered to one target, so that a returning node is not flooded.
-    package var bytesPerSecond = 16 << 20
+    public var bytesPerSecond = 16 << 20
     /// The time over which the delivery of a backlog is spread, to limit the effect on clients.
-    package var drainSpan = TimeSpan.seconds(50)
+    public var drainSpan = TimeSpan.seconds(50)
     /// The minimum delivery rate per target, which applies to small backlogs.
-    package var hintsPerSecondMin = 250
+    public var hintsPerSecondMin = 250
     /// How long a delivery waits for its acknowledgement.
-    package var timeout = TimeSpan.seconds(2)
+    public var timeout = TimeSpan.seconds(2)
     /// The delay before retrying a target after a failed delivery.
-    package var retryDelay = TimeSpan.seconds(1)
+    public var retryDelay = TimeSpan.seconds(1)
 
-    package init() {}
+    public init() {}
 }
 
 /// A hint in flight to the owners that lack it.

@@ -1,12 +1,12 @@
-package import GyreBase
+public import GyreBase
 import GyreMessages
-package import NIOCore
+public import NIOCore
 
 /// The partitions in which other owners have missed writes that no hint covers
 /// (docs/internals/repair.md#writes-that-no-hint-covers).
 ///
 /// A partition stays here until a comparison that began after the last missed write has succeeded.
-package struct MissedWrites: Sendable {
+public struct MissedWrites: Sendable {
     private struct Target {
         let node: NodeID
         /// The partitions that wait for a comparison, in FIFO order.
@@ -18,31 +18,31 @@ package struct MissedWrites: Sendable {
     }
 
     /// The maximum number of concurrent comparisons with one node.
-    package static let comparisonsMax = 4
+    public static let comparisonsMax = 4
     /// The delay before retrying a node after a failed comparison.
-    package static let retryDelay = TimeSpan.milliseconds(500)
+    public static let retryDelay = TimeSpan.milliseconds(500)
 
     private var targets: [Target] = []
 
-    package init() {}
+    public init() {}
 
     /// The nodes that have missed writes.
-    package var nodes: [NodeID] { self.targets.map(\.node) }
+    public var nodes: [NodeID] { self.targets.map(\.node) }
 
     /// How many comparisons with `node` have yet to succeed.
-    package func remaining(for node: NodeID) -> Int {
+    public func remaining(for node: NodeID) -> Int {
         self.targets.first { $0.node == node }.map { $0.queue.count + $0.comparisonsInFlight } ?? 0
     }
 
     /// Notes that `node` has missed a write in a partition.
-    package mutating func note(_ partition: Int, for node: NodeID) {
+    public mutating func note(_ partition: Int, for node: NodeID) {
         let index = self.targets.firstIndex { $0.node == node } ?? self.targets.count
         if index == self.targets.count { self.targets.append(Target(node: node)) }
         if self.targets[index].queued.insert(partition).inserted { self.targets[index].queue.append(partition) }
     }
 
     /// The next partition to compare with `node`, if one may begin now. The caller must call `finish` or `retry` for it.
-    package mutating func begin(for node: NodeID, at now: Instant) -> Int? {
+    public mutating func begin(for node: NodeID, at now: Instant) -> Int? {
         guard let index = self.targets.firstIndex(where: { $0.node == node }), now >= self.targets[index].retryAt,
             self.targets[index].comparisonsInFlight < Self.comparisonsMax,
             let partition = self.targets[index].queue.popFirst()
@@ -53,7 +53,7 @@ package struct MissedWrites: Sendable {
     }
 
     /// Ends a comparison that has succeeded or is no longer needed.
-    package mutating func finish(for node: NodeID) {
+    public mutating func finish(for node: NodeID) {
         guard let index = self.targets.firstIndex(where: { $0.node == node }) else { return }
         precondition(self.targets[index].comparisonsInFlight > 0, "a comparison ends that has not begun")
         self.targets[index].comparisonsInFlight -= 1
@@ -61,7 +61,7 @@ package struct MissedWrites: Sendable {
     }
 
     /// Ends a comparison that has to be repeated. It goes to the end of the queue, so that it does not block the others.
-    package mutating func retry(_ partition: Int, for node: NodeID, at now: Instant) {
+    public mutating func retry(_ partition: Int, for node: NodeID, at now: Instant) {
         guard let index = self.targets.firstIndex(where: { $0.node == node }) else { return }
         self.note(partition, for: node)
         self.targets[index].retryAt = now.advanced(by: Self.retryDelay)
@@ -69,7 +69,7 @@ package struct MissedWrites: Sendable {
     }
 
     /// Drops the waiting partitions of a node that was removed from the cluster.
-    package mutating func forget(_ node: NodeID) {
+    public mutating func forget(_ node: NodeID) {
         guard let index = self.targets.firstIndex(where: { $0.node == node }) else { return }
         self.targets[index].queue.removeAll()
         self.targets[index].queued.removeAll()
@@ -88,14 +88,14 @@ package struct MissedWrites: Sendable {
 
     /// The document `missedWrites`: the nodes, 8 bytes each, big-endian. It omits the partitions, so that it is written only when
     /// an outage begins and ends. After a restart, all partitions are compared.
-    package static func document(_ nodes: [NodeID]) -> ByteBuffer {
+    public static func document(_ nodes: [NodeID]) -> ByteBuffer {
         var bytes = ByteBuffer()
         for node in nodes { bytes.writeInteger(node.rawValue) }
         return bytes
     }
 
     /// Decodes the nodes from a `missedWrites` document.
-    package static func nodes(in document: ByteBuffer) -> [NodeID] {
+    public static func nodes(in document: ByteBuffer) -> [NodeID] {
         var bytes = document
         var nodes: [NodeID] = []
         while let number = bytes.readInteger(as: UInt64.self) { nodes.append(NodeID(rawValue: number)) }

@@ -1,5 +1,5 @@
 import GyreBase
-package import GyreMerkle
+public import GyreMerkle
 import GyreMessages
 import GyreRing
 import GyreStorage
@@ -9,7 +9,7 @@ extension Node: CutHost {
     var merkleShape: MerkleShape { self.trees.shape }
     var hasGaps: Bool { self.gaps.hasGaps }
 
-    package var reliableForest: MerkleForest {
+    public var reliableForest: MerkleForest {
         var forest = self.trees.reliableForest
         for partition in self.gaps.partitionsWithGaps { forest.drop(partition) }
         return forest
@@ -28,10 +28,10 @@ extension Node: CutHost {
 
 extension Node {
     /// The number of snapshots of the store that are open for backups.
-    package var openViewCount: Int { self.cuts.openViewCount }
+    public var openViewCount: Int { self.cuts.openViewCount }
 
     /// Whether the node is delaying its disk's replies to writes while a backup takes a consistent cut.
-    package var isHoldingForCut: Bool { self.cuts.isHolding }
+    public var isHoldingForCut: Bool { self.cuts.isHolding }
 
     /// Processes the disk replies that were delayed for a backup's cut.
     mutating func finishCutWork() {

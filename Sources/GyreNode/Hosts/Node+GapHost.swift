@@ -1,7 +1,7 @@
-package import GyreBase
+public import GyreBase
 import GyreMembership
 import GyreMerkle
-package import GyreMessages
+public import GyreMessages
 import GyreRing
 import GyreStorage
 
@@ -35,14 +35,14 @@ extension Node: GapHost {
 
 extension Node {
     /// What the store has lost and not yet recovered.
-    package var damage: DamageSummary { self.gaps.summary(self.trees.shape) }
+    public var damage: DamageSummary { self.gaps.summary(self.trees.shape) }
 
     /// Why this replica may lack acknowledged writes. The node does not know about damaged files.
-    package var shortfall: Shortfall { Shortfall(self.shortfallCounters) }
+    public var shortfall: Shortfall { Shortfall(self.shortfallCounters) }
 
     /// Whether the key with this token lies in a gap, where a missing record proves nothing.
     @inline(__always)
-    package func isInGap(_ token: Token) -> Bool {
+    public func isInGap(_ token: Token) -> Bool {
         self.gaps.hasGaps
             && self.gaps.contains(leaf: self.trees.shape.leaf(of: token), of: self.trees.shape.partition(of: token))
     }

@@ -41,7 +41,7 @@ extension Node: CheckpointHost {
 /// The Merkle trees and the key counts are updated by the same changes, and are checkpointed together.
 extension Node {
     /// How many partitions have a complete Merkle tree.
-    package var treesBuilt: Int { (0..<self.options.partitionCount).count { self.trees.forest.isReady($0) } }
+    public var treesBuilt: Int { (0..<self.options.partitionCount).count { self.trees.forest.isReady($0) } }
 
     /// Applies a change of a local record to the trees and counts. Changes must be noted in the order in which the
     /// store made them.

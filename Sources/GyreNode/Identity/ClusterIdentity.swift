@@ -1,16 +1,16 @@
-package import GyreBase
+public import GyreBase
 import GyreMembership
 import GyreRing
 import GyreStorage
 
 /// The store belongs to a different cluster than the one that the data directory records.
-package struct ForeignStoreError: Error, Equatable, Sendable, CustomStringConvertible {
+public struct ForeignStoreError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The ID in `identity.json`.
-    package let directory: ClusterID
+    public let directory: ClusterID
     /// The ID in the stored ring.
-    package let store: ClusterID
+    public let store: ClusterID
 
-    package var description: String {
+    public var description: String {
         "identity.json has cluster ID \(self.directory), but the store has cluster ID \(self.store);"
             + " restore both from the same data directory"
     }

@@ -1,7 +1,7 @@
-package import GyreBase
+public import GyreBase
 
 /// A difference in cluster IDs that prevents a node from sending messages to a peer that it has dialed.
-package enum ClusterMismatch: Hashable, Sendable, CustomStringConvertible {
+public enum ClusterMismatch: Hashable, Sendable, CustomStringConvertible {
     /// The two nodes belong to different clusters.
     case different(own: ClusterID, peer: ClusterID)
     /// The peer has no cluster ID. This is briefly normal while it joins.
@@ -10,7 +10,7 @@ package enum ClusterMismatch: Hashable, Sendable, CustomStringConvertible {
     case notAdopted(peer: ClusterID)
 
     /// An explanation for the log and for `gyre status`.
-    package var description: String {
+    public var description: String {
         switch self {
         case .different(let own, let peer):
             "the peer belongs to another cluster: its cluster ID is \(peer) instead of \(own)"

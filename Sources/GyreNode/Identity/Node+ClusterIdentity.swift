@@ -1,6 +1,6 @@
-package import GyreBase
-package import GyreMembership
-package import GyreMessages
+public import GyreBase
+public import GyreMembership
+public import GyreMessages
 import GyreRing
 
 /// Determines a node's cluster ID, and which peers it may talk to (docs/internals/membership.md#cluster-identity).
@@ -10,10 +10,10 @@ import GyreRing
 extension Node {
     /// The ID of this node's cluster; nil until it has founded or joined one, and in a migrated cluster that has not
     /// received one yet.
-    package var clusterID: ClusterID? { self.identity.id }
+    public var clusterID: ClusterID? { self.identity.id }
 
     /// The name of an unreachable owner whose address is now used by a different node, `peer`; nil if there is none.
-    package func missingOwner(at address: PeerAddress, for peer: NodeID) -> String? {
+    public func missingOwner(at address: PeerAddress, for peer: NodeID) -> String? {
         guard self.ringState.version > 0 else { return nil }
         for owner in self.baseOwners where owner.node != peer && !self.isReachable(owner.node) {
             if let record = self.membership.record(of: owner.node), record.address == address { return record.name }
@@ -23,7 +23,7 @@ extension Node {
 
     /// Compares this node's cluster ID with the ID in `welcome`. Returns nil if they are equal or both are missing.
     /// Otherwise nothing may be sent to that peer.
-    package func mismatch(with welcome: Welcome) -> ClusterMismatch? {
+    public func mismatch(with welcome: Welcome) -> ClusterMismatch? {
         switch (self.clusterID, welcome.clusterID) {
         case (nil, nil): nil
         case (let own?, let peer?): own == peer ? nil : .different(own: own, peer: peer)
@@ -68,7 +68,7 @@ extension Node {
 
     /// Whether the node has no seeds, has never met another node, and stores no client data or settings. This is false
     /// for a node that has lost only its store, which must keep its cluster ID.
-    package var isUnusedAndAlone: Bool {
+    public var isUnusedAndAlone: Bool {
         mutating get {
             !self.membership.hasSeeds && self.membership.members.count == 1 && !self.identity.hasStoredObjects
                 && (self.clusterID == nil || self.membership.me.replaces == nil) && self.inFlight == 0

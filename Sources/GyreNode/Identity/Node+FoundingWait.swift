@@ -4,13 +4,13 @@ import GyreMembership
 extension Node {
     /// Whether the node would found a cluster with its seeds. A node that has `formsCluster` off or has lost its store
     /// can only join one.
-    package var isFounder: Bool {
+    public var isFounder: Bool {
         !self.isFormed && self.identity.mayFound && self.options.membership.formsCluster
             && self.membership.me.replaces == nil
     }
 
     /// The minimum number of founders, which `hasSharedSeedName` raises. Nil once that many nodes have met.
-    package var awaitedFounderCount: Int? {
+    public var awaitedFounderCount: Int? {
         guard !self.isFormed, case .majority(let foundersMin) = self.options.membershipWithSeedRule.seedRule else {
             return nil
         }

@@ -1,8 +1,8 @@
 import GyreBase
 import GyreCausality
-package import GyreMessages
+public import GyreMessages
 import GyreRing
-package import NIOCore
+public import NIOCore
 
 /// Lists keys across the cluster. The coordinator walks the ring in token order, asks R owners for each range, and
 /// merges their answers. A key is therefore listed if a read with that R would find it.
@@ -125,7 +125,7 @@ extension Node {
     private func includesCurrentOwner(_ nodes: [NodeID]) -> Bool { nodes.contains { !self.isCatchingUp($0) } }
 
     /// Returns a failure if some partition has too few reachable owners to list `bucket`, and otherwise nil.
-    package mutating func failure(toList bucket: ByteBuffer) -> Failure? {
+    public mutating func failure(toList bucket: ByteBuffer) -> Failure? {
         let needed = self.neededToList(bucket)
         for partition in 0..<self.options.partitionCount {
             let count = self.ownersToList(partition, needed: needed, leftOut: []).count

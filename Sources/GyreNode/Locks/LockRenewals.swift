@@ -1,5 +1,5 @@
-package import GyreBase
-package import GyreMessages
+public import GyreBase
+public import GyreMessages
 
 /// One request to the owners of a locked object to renew the lease.
 struct LockRenewal {
@@ -13,7 +13,7 @@ struct LockRenewal {
 /// Renewal of lock leases (docs/internals/strict-keys.md#locks-in-available-mode).
 extension Node {
     /// The time left to write the object that request `id` has locked; zero if it is not locked.
-    package mutating func leaseLeft(of id: RequestID, at now: Instant) -> TimeSpan {
+    public mutating func leaseLeft(of id: RequestID, at now: Instant) -> TimeSpan {
         guard let index = self.lockedIndex(of: id) else { return .zero }
         return max(.zero, self.locks[index].writeBy.since(now))
     }

@@ -94,7 +94,7 @@ extension Node {
     // MARK: - Load and shutdown
 
     /// The operations that count toward `NodeOptions.inFlightMax`.
-    package var inFlight: Int {
+    public var inFlight: Int {
         // A loop over all kinds would cost every request several hundred instructions.
         var total = self.load(of: .put) + self.load(of: .get) + self.load(of: .forward)
         total += self.load(of: .diskWork) + self.load(of: .heal) + self.load(of: .list)

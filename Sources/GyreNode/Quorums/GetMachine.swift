@@ -1,5 +1,5 @@
-package import GyreBase
-package import NIOCore
+public import GyreBase
+public import NIOCore
 
 /// Decides which replicas a get reads, what it asks of each, and when it is complete (Dynamo §4.5 and §5, read repair).
 ///
@@ -9,9 +9,9 @@ package import NIOCore
 ///
 /// A replica is identified by its slot, its index in the preference list. An absent object has digest 0 and an empty
 /// record.
-package struct GetMachine: Sendable {
+public struct GetMachine: Sendable {
     /// The caller's next action.
-    package enum Step: Equatable, Sendable {
+    public enum Step: Equatable, Sendable {
         /// Wait for outstanding answers.
         case wait
         /// Ask these replicas for a digest.
@@ -27,35 +27,35 @@ package struct GetMachine: Sendable {
     }
 
     /// R, the number of replicas that must answer.
-    package let needed: Int
+    public let needed: Int
     /// PR: how many of the R answers must come from owners rather than fallbacks.
-    package let primariesNeeded: Int
+    public let primariesNeeded: Int
     /// The slots that are served by an owner. The other slots are served by a fallback, which stores only hints.
-    package let primaries: SlotSet
+    public let primaries: SlotSet
     /// Slow owners, which are asked after the other owners.
-    package let avoided: SlotSet
+    public let avoided: SlotSet
     /// The owners that are not catching up, unless that is all of them. One of these must answer too. If none does, all
     /// other owners are asked.
-    package let current: SlotSet?
+    public let current: SlotSet?
     /// The owner that is asked before the others, if any.
     private var preferred = SlotSet()
     /// Reachable replicas that have not been asked yet.
-    package private(set) var idle: SlotSet
+    public private(set) var idle: SlotSet
     /// Replicas asked for a digest that have not answered.
-    package private(set) var digestAsked = SlotSet()
+    public private(set) var digestAsked = SlotSet()
     /// Replicas asked for the record that have not answered.
-    package private(set) var recordAsked = SlotSet()
+    public private(set) var recordAsked = SlotSet()
     /// Replicas whose digest is known.
-    package private(set) var answered = SlotSet()
+    public private(set) var answered = SlotSet()
     /// Replicas that have reported a corrupt record.
-    package var corrupt = SlotSet()
+    public var corrupt = SlotSet()
     /// The full records received, at most one per replica.
-    package private(set) var records = SmallArray<(slot: Int, record: ByteBuffer)>()
+    public private(set) var records = SmallArray<(slot: Int, record: ByteBuffer)>()
     private var digests: InlineArray<7, UInt64> = InlineArray(repeating: 0)
 
     /// Creates a read that needs answers from `needed` of the `reachable` replicas, including `primariesNeeded` of the
     /// `primaries`.
-    package init(
+    public init(
         reachable: SlotSet, needed: Int, primaries: SlotSet? = nil, primariesNeeded: Int = 0,
         avoided: SlotSet = SlotSet(), current: SlotSet? = nil
     ) {
@@ -69,19 +69,19 @@ package struct GetMachine: Sendable {
     }
 
     /// Replicas that were asked and have not answered.
-    package var waiting: SlotSet { self.digestAsked.union(self.recordAsked) }
+    public var waiting: SlotSet { self.digestAsked.union(self.recordAsked) }
 
     /// The digest of a replica that has answered.
-    package func digest(at slot: Int) -> UInt64 { self.digests[slot] }
+    public func digest(at slot: Int) -> UInt64 { self.digests[slot] }
 
     /// Whether two replicas have shown different digests.
-    package var hasDifferences: Bool {
+    public var hasDifferences: Bool {
         self.answered.first.map { !self.stale(against: self.digests[$0]).isEmpty } ?? false
     }
 
     /// Starts the read. The caller reads the full record at `own`, the coordinator's slot, and the returned step
     /// requests digests from other replicas. The replica at `preferred` is asked first, if it is a prompt owner.
-    package mutating func start(own: Int, preferred: Int? = nil) -> Step {
+    public mutating func start(own: Int, preferred: Int? = nil) -> Step {
         if let preferred { self.preferred.insert(preferred) }
         invariant(self.idle.contains(own), "the coordinator's slot \(own) is not reachable")
         self.idle.remove(own)
@@ -90,7 +90,7 @@ package struct GetMachine: Sendable {
     }
 
     /// Handles a digest from the replica at `slot`. The digest is 0 if the replica has no record.
-    package mutating func onDigest(_ slot: Int, _ digest: UInt64) -> Step {
+    public mutating func onDigest(_ slot: Int, _ digest: UInt64) -> Step {
         guard self.digestAsked.contains(slot) else { return self.next() }
         self.digestAsked.remove(slot)
         self.answered.insert(slot)
@@ -99,7 +99,7 @@ package struct GetMachine: Sendable {
     }
 
     /// Handles a record from the replica at `slot`. If the replica has none, `record` is empty and `digest` is 0.
-    package mutating func onRecord(_ slot: Int, _ record: ByteBuffer, _ digest: UInt64) -> Step {
+    public mutating func onRecord(_ slot: Int, _ record: ByteBuffer, _ digest: UInt64) -> Step {
         guard self.recordAsked.contains(slot) || self.digestAsked.contains(slot) else { return self.next() }
         self.recordAsked.remove(slot)
         self.digestAsked.remove(slot)
@@ -110,7 +110,7 @@ package struct GetMachine: Sendable {
     }
 
     /// Handles the failure of the replica at `slot`, and asks another replica if possible.
-    package mutating func onFailure(_ slot: Int) -> Step {
+    public mutating func onFailure(_ slot: Int) -> Step {
         self.idle.remove(slot)
         self.digestAsked.remove(slot)
         self.recordAsked.remove(slot)
@@ -119,7 +119,7 @@ package struct GetMachine: Sendable {
     }
 
     /// Hedges a slow read by asking one more replica, if one is left.
-    package mutating func onSlow() -> Step {
+    public mutating func onSlow() -> Step {
         guard let slot = self.next(from: self.idle) else { return .wait }
         self.idle.remove(slot)
         var asked = SlotSet()
@@ -133,14 +133,14 @@ package struct GetMachine: Sendable {
     }
 
     /// Returns the replicas whose digest differs from `digest`. They are stale and need the merged record.
-    package func stale(against digest: UInt64) -> SlotSet {
+    public func stale(against digest: UInt64) -> SlotSet {
         var slots = SlotSet()
         for slot in self.answered where self.digests[slot] != digest { slots.insert(slot) }
         return slots
     }
 
     /// Determines the next step from the answers received so far.
-    package mutating func next() -> Step {
+    public mutating func next() -> Step {
         let promised = self.answered.union(self.waiting)
         if !self.isEnough(promised) {
             var asked = SlotSet()

@@ -1,14 +1,14 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import GyreMessages
+public import GyreMessages
 import GyreRing
-package import NIOCore
+public import NIOCore
 
 /// The fast path for a get with R = 1 whose record is in this node's memory. It needs no `GetOperation`, because it
 /// does not wait for or repair any replica.
 extension Node {
     /// Whether gets in `bucket` use R = 1 by default.
-    package mutating func readsOne(in bucket: ByteBuffer) -> Bool {
+    public mutating func readsOne(in bucket: ByteBuffer) -> Bool {
         let quorum = self.quorum.forBucket(bucket)
         guard let properties = self.buckets.table.properties(of: bucket) else { return quorum.reads == 1 }
         return quorum.sizes(properties.reads, properties.primaryReads, standard: quorum.reads)?.all == 1
@@ -16,7 +16,7 @@ extension Node {
 
     /// Returns the response to a get with R = 1, or nil if the get must take the normal path through `Node.step`. The
     /// closure `record` returns the local record if it is available in memory.
-    package mutating func readAlone(_ name: ObjectName, at now: Now, record: () -> ByteBuffer?) -> ClientResponse? {
+    public mutating func readAlone(_ name: ObjectName, at now: Now, record: () -> ByteBuffer?) -> ClientResponse? {
         guard !self.isNoMember, !self.repairs.mustRebuild, !self.isInGap(name.token),
             !self.isLearningTime(at: now.instant), !self.isCatchingUp(self.me),
             self.transactions.prepared.isEmpty || self.transactions.prepared[name] == nil,

@@ -3,13 +3,13 @@ import GyreCausality
 import GyreMembership
 import GyreMessages
 import GyreRing
-package import NIOCore
+public import NIOCore
 
 /// Decides which reads and writes follow the merge rules (`Heads`), and prepares writes that are based on a read
 /// (docs/internals/causality.md#merging).
 extension Node {
     /// Whether `bucket` has `conflicts=lww`, so that all its values follow the merge rules.
-    package mutating func showsOne(in bucket: ByteBuffer) -> Bool {
+    public mutating func showsOne(in bucket: ByteBuffer) -> Bool {
         Self.showsOne(in: bucket, with: self.buckets.table.properties(of: bucket))
     }
 

@@ -1,23 +1,23 @@
 import GyreBase
 import GyreMessages
-package import NIOCore
+public import NIOCore
 
 /// The number of replicas that an operation needs in the read ring (the ring that serves reads) and in the other ring
 /// of a ring change. The two numbers differ only while N changes.
-package struct Needed: Hashable, Sendable, ExpressibleByIntegerLiteral {
+public struct Needed: Hashable, Sendable, ExpressibleByIntegerLiteral {
     private let first: UInt8
     private let second: UInt8
 
     /// `first` is the number for the read ring, and `second` the number for the other ring.
-    package init(_ first: Int, _ second: Int) {
+    public init(_ first: Int, _ second: Int) {
         (self.first, self.second) = (UInt8(truncatingIfNeeded: first), UInt8(truncatingIfNeeded: second))
     }
 
     /// Uses the same number for both rings.
-    package init(_ count: Int) { self.init(count, count) }
+    public init(_ count: Int) { self.init(count, count) }
 
     /// Uses the same number for both rings.
-    package init(integerLiteral count: Int) { self.init(count, count) }
+    public init(integerLiteral count: Int) { self.init(count, count) }
 
     /// The number needed in the read ring.
     var ofRead: Int { Int(self.first) }
@@ -72,7 +72,7 @@ struct Quorums {
 /// The quorum sizes of operations. A size that the request omits comes from the bucket, and otherwise from the node.
 extension Node {
     /// The current N, R and W. During a ring change, they come from the ring that serves reads.
-    package var quorum: Quorum { self.ringChange.quorums?.read ?? self.options.quorum }
+    public var quorum: Quorum { self.ringChange.quorums?.read ?? self.options.quorum }
 
     var quorums: Quorums { self.ringChange.quorums ?? Quorums(read: self.options.quorum, other: self.options.quorum) }
 
@@ -117,7 +117,7 @@ extension Node {
     }
 
     /// The number of owners that a listing asks. `bucket` is nil for a listing of all buckets.
-    package mutating func neededToList(_ bucket: ByteBuffer?) -> Int {
+    public mutating func neededToList(_ bucket: ByteBuffer?) -> Int {
         guard let bucket else { return self.quorum.reads }
         let size = self.buckets.table.properties(of: bucket)?.reads ?? .standard
         let quorum = self.quorum.forBucket(bucket)

@@ -1,13 +1,13 @@
-package import GyreBase
-package import GyreCausality
+public import GyreBase
+public import GyreCausality
 import GyreMessages
-package import NIOCore
+public import NIOCore
 
 /// Decides in which buckets collections may be large (docs/internals/collections.md#large-collections).
 extension Node {
     /// The size limits of the collections in a bucket. Two large siblings would not fit into one network frame, so
     /// large collections are allowed only where writes leave no siblings.
-    package mutating func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits {
+    public mutating func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits {
         let allowsLarge = !self.isLinked && self.usesBallots(in: bucket)
         return allowsLarge ? self.options.strictCollectionLimits : self.options.strictCollectionLimits.withoutLarge
     }
@@ -48,7 +48,7 @@ extension Node {
 extension TimeSpan {
     /// The additional time for sending and storing a record, at 10 MB per second. The usual deadlines suffice for
     /// records of up to 16 MiB.
-    package static func transfer(ofBytes bytes: Int) -> TimeSpan {
+    public static func transfer(ofBytes bytes: Int) -> TimeSpan {
         bytes > 16 << 20 ? .microseconds(Int64(bytes / 10)) : .zero
     }
 }

@@ -1,9 +1,9 @@
-package import GyreBase
-package import GyreCausality
+public import GyreBase
+public import GyreCausality
 import GyreMembership
-package import GyreMessages
+public import GyreMessages
 import GyreRing
-package import NIOCore
+public import NIOCore
 
 /// A `SealingTable` with the hash of the members, regions and buckets from which it was made.
 struct CachedSealingTable {
@@ -14,7 +14,7 @@ struct CachedSealingTable {
 /// The queries that the executor makes about the segments of long lists. The `Store` protocol documents them.
 extension Node {
     /// Whether the local disk may contain keys of `bucket`.
-    package mutating func mayHaveKeys(in bucket: ByteBuffer) -> Bool {
+    public mutating func mayHaveKeys(in bucket: ByteBuffer) -> Bool {
         !self.isNoMember && !self.draining
             && !self.trees.buckets.runs(
                 of: bucket, from: Token(rawValue: 0), through: Token(rawValue: .max), leavesMax: 1
@@ -23,7 +23,7 @@ extension Node {
 
     /// The nodes of each region and the home regions of buckets, as far as this node knows them; nil if the cluster is
     /// not a region. The table is cached, because every write uses it.
-    package var sealingTable: SealingTable? {
+    public var sealingTable: SealingTable? {
         let state = self.regions
         guard !state.name.isEmpty else { return nil }
         let view = StableHash.xxh3(self.collectionView, seed: self.buckets.table.hash)
@@ -44,12 +44,12 @@ extension Node {
     }
 
     /// Whether this node is the first reachable owner of `name`.
-    package mutating func isFirstOwner(of name: ObjectName) -> Bool {
+    public mutating func isFirstOwner(of name: ObjectName) -> Bool {
         self.ring.owners(of: self.ring.partition(of: name.token)).first { self.isReachable($0) } == self.me
     }
 
     /// Whether enough owners are reachable to lock the object and to store it on `writes` of them, without fallbacks.
-    package mutating func hasQuorum(for name: ObjectName, writes: QuorumSize) -> Bool {
+    public mutating func hasQuorum(for name: ObjectName, writes: QuorumSize) -> Bool {
         let replicas = self.replicaSet(of: name.token, isSloppy: false, isRead: false)
         let reachable = self.reachablePlaces(replicas)
         let needed = self.quorums.each { $0.sizes(writes, .matching, standard: $0.writes)?.all ?? $0.replicas }
@@ -58,14 +58,14 @@ extension Node {
     }
 
     /// Whether a reachable owner is slow or has stopped responding.
-    package mutating func hasSlowOwner(_ name: ObjectName) -> Bool {
+    public mutating func hasSlowOwner(_ name: ObjectName) -> Bool {
         self.allOwners(of: name.token).contains { node in
             self.isReachable(node) && (self.isAvoided(node) || self.peers.quiet.contains(node))
         }
     }
 
     /// Whether a locked write to any of these objects would need an owner that is slow or silent.
-    package mutating func needsSlowOwner(_ names: [ObjectName]) -> Bool {
+    public mutating func needsSlowOwner(_ names: [ObjectName]) -> Bool {
         guard self.avoidsAnyPeer || !self.peers.quiet.isEmpty else { return false }
         for name in names {
             let needed = max(self.quorum.majority, self.standardWrites(of: name.bucket).ofRead)
@@ -79,7 +79,7 @@ extension Node {
     }
 
     /// Returns the default W of the bucket of `name`, raised to at least a majority.
-    package mutating func safeWrites(like name: ObjectName) -> QuorumSize {
+    public mutating func safeWrites(like name: ObjectName) -> QuorumSize {
         let writes = self.standardWrites(of: name.bucket).ofRead
         return writes <= self.quorum.majority ? .quorum : writes < self.quorum.replicas ? .count(UInt8(writes)) : .all
     }

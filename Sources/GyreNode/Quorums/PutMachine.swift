@@ -4,9 +4,9 @@ import GyreBase
 ///
 /// Replicas are identified by their slot in the preference list, so a replica that answers twice counts once. The
 /// machine gives only one verdict, after which every input returns `pending`.
-package struct PutMachine: Sendable {
+public struct PutMachine: Sendable {
     /// The outcome of the write so far.
-    package enum Verdict: Equatable, Sendable {
+    public enum Verdict: Equatable, Sendable {
         /// Fewer than W replicas have acknowledged the write, but W can still be reached.
         case pending
         /// The write is durable on at least W distinct replicas.
@@ -19,21 +19,21 @@ package struct PutMachine: Sendable {
     /// W.
     private let writes: Needed
     /// PW: how many of the W acknowledgments must come from owners rather than fallbacks.
-    package let primariesNeeded: Needed
+    public let primariesNeeded: Needed
     /// The slots that are served by an owner. The other slots are served by a fallback.
     private var primaries: SlotSet
     /// During a ring change, the slots of the owners in each ring. Each ring needs its own W.
     private let lists: (SlotSet, SlotSet)?
     /// Replicas on which the write is durable.
-    package private(set) var acked = SlotSet()
+    public private(set) var acked = SlotSet()
     /// Replicas that may still answer.
-    package private(set) var waiting: SlotSet
+    public private(set) var waiting: SlotSet
     private var answered = false
 
     /// Waits for `needed` of the `replicas` of a key, including `primariesNeeded` of the `primaries`.
     ///
     /// If `lists` is given, each of the two rings must reach its own quorum.
-    package init(
+    public init(
         replicas: SlotSet, needed: Needed, primaries: SlotSet? = nil, primariesNeeded: Needed = 0,
         lists: (SlotSet, SlotSet)? = nil
     ) {
@@ -47,35 +47,35 @@ package struct PutMachine: Sendable {
 
     /// W. During a ring change, it is the W of the ring that lacks more acknowledgments, which `Verdict` also counts
     /// in.
-    package var needed: Int { self.writes.tally(self.acked, in: self.lists).needed }
+    public var needed: Int { self.writes.tally(self.acked, in: self.lists).needed }
 
     /// Whether the client has its answer.
-    package var isAnswered: Bool { self.answered }
+    public var isAnswered: Bool { self.answered }
 
     /// Notes that a fallback has replaced the owner at `slot`.
-    package mutating func onFallback(_ slot: Int) {
+    public mutating func onFallback(_ slot: Int) {
         self.primaries.remove(slot)
         self.waiting.insert(slot)
     }
 
     /// The replica at `slot` has the write on its disk.
-    package mutating func onAck(_ slot: Int) -> Verdict {
+    public mutating func onAck(_ slot: Int) -> Verdict {
         self.waiting.remove(slot)
         self.acked.insert(slot)
         return self.verdict(expired: false)
     }
 
     /// The replica at `slot` refused the write or can no longer be reached.
-    package mutating func onFailure(_ slot: Int) -> Verdict {
+    public mutating func onFailure(_ slot: Int) -> Verdict {
         self.waiting.remove(slot)
         return self.verdict(expired: false)
     }
 
     /// The deadline has passed.
-    package mutating func onDeadline() -> Verdict { self.verdict(expired: true) }
+    public mutating func onDeadline() -> Verdict { self.verdict(expired: true) }
 
     /// Whether W cannot be reached without the replicas at `slots`.
-    package func needs(_ slots: SlotSet) -> Bool { !self.isEnough(self.acked.union(self.waiting.subtracting(slots))) }
+    public func needs(_ slots: SlotSet) -> Bool { !self.isEnough(self.acked.union(self.waiting.subtracting(slots))) }
 
     private mutating func verdict(expired: Bool) -> Verdict {
         invariant(self.acked.subtracting(self.waiting) == self.acked, "an acknowledged replica is waited for")

@@ -3,7 +3,7 @@ import GyreRing
 import NIOCore
 
 /// An invalid combination of N, R and W.
-package enum QuorumError: Error, Equatable, Sendable {
+public enum QuorumError: Error, Equatable, Sendable {
     /// N is outside 1 to `replicasMax`.
     case replicas(Int, replicasMax: Int)
     /// R or W is outside 1 to N.
@@ -11,35 +11,35 @@ package enum QuorumError: Error, Equatable, Sendable {
 }
 
 /// N, R and W (Dynamo §4.5).
-package struct Quorum: Hashable, Sendable {
+public struct Quorum: Hashable, Sendable {
     /// The largest N. The replicas of a key in both rings of a ring change must fit in a 16-bit set.
-    package static let replicasMax = 7
+    public static let replicasMax = 7
 
     /// N, the number of distinct nodes that store a key.
-    package let replicas: Int
+    public let replicas: Int
     /// R, the number of replicas that must answer a read.
-    package let reads: Int
+    public let reads: Int
     /// W, the number of replicas that must have a write on disk before it is acknowledged.
-    package let writes: Int
+    public let writes: Int
     /// Which of N, R and W were set explicitly. The others are defaults.
-    package let given: Given
+    public let given: Given
 
     /// A subset of N, R and W.
-    package struct Given: OptionSet, Hashable, Sendable {
-        package let rawValue: UInt8
-        package init(rawValue: UInt8) { self.rawValue = rawValue }
+    public struct Given: OptionSet, Hashable, Sendable {
+        public let rawValue: UInt8
+        public init(rawValue: UInt8) { self.rawValue = rawValue }
 
         /// N.
-        package static let replicas = Self(rawValue: 1)
+        public static let replicas = Self(rawValue: 1)
         /// R.
-        package static let reads = Self(rawValue: 2)
+        public static let reads = Self(rawValue: 2)
         /// W.
-        package static let writes = Self(rawValue: 4)
-        package static let all: Self = [.replicas, .reads, .writes]
+        public static let writes = Self(rawValue: 4)
+        public static let all: Self = [.replicas, .reads, .writes]
     }
 
     /// Checks 1 ≤ N ≤ 7, 1 ≤ R ≤ N, 1 ≤ W ≤ N.
-    package init(replicas: Int, reads: Int, writes: Int, given: Given = .all) throws(QuorumError) {
+    public init(replicas: Int, reads: Int, writes: Int, given: Given = .all) throws(QuorumError) {
         guard (1...Self.replicasMax).contains(replicas) else {
             throw .replicas(replicas, replicasMax: Self.replicasMax)
         }
@@ -80,47 +80,47 @@ package struct Quorum: Hashable, Sendable {
     }
 
     /// More than half of N.
-    package var majority: Int { self.replicas / 2 + 1 }
+    public var majority: Int { self.replicas / 2 + 1 }
 }
 
 /// A bit set of slots, which are positions among the replicas of one key. Slots range from 0 to 6, or up to 13 while a
 /// ring change gives the key two preference lists.
-package struct SlotSet: Hashable, Sendable, Sequence {
+public struct SlotSet: Hashable, Sendable, Sequence {
     /// Bit i represents slot i.
-    package private(set) var bits: UInt16
+    public private(set) var bits: UInt16
     /// The maximum number of slots, which is enough for two preference lists.
-    package static let placesMax = 2 * Quorum.replicasMax
+    public static let placesMax = 2 * Quorum.replicasMax
 
     /// The empty set.
-    package init() { self.bits = 0 }
+    public init() { self.bits = 0 }
 
     /// The slots `0..<count`.
-    package init(first count: Int) {
+    public init(first count: Int) {
         precondition((0...Self.placesMax).contains(count), "\(count) slots")
         self.bits = UInt16(truncatingIfNeeded: (1 << count) - 1)
     }
 
-    package var count: Int { self.bits.nonzeroBitCount }
-    package var isEmpty: Bool { self.bits == 0 }
+    public var count: Int { self.bits.nonzeroBitCount }
+    public var isEmpty: Bool { self.bits == 0 }
     /// The lowest slot.
-    package var first: Int? { self.bits == 0 ? nil : self.bits.trailingZeroBitCount }
+    public var first: Int? { self.bits == 0 ? nil : self.bits.trailingZeroBitCount }
 
-    package func contains(_ slot: Int) -> Bool { self.bits & (1 << UInt16(slot)) != 0 }
-    package mutating func insert(_ slot: Int) { self.bits |= 1 << UInt16(slot) }
-    package mutating func remove(_ slot: Int) { self.bits &= ~(1 << UInt16(slot)) }
-    package func union(_ other: SlotSet) -> SlotSet { SlotSet(bits: self.bits | other.bits) }
-    package func intersection(_ other: SlotSet) -> SlotSet { SlotSet(bits: self.bits & other.bits) }
-    package func subtracting(_ other: SlotSet) -> SlotSet { SlotSet(bits: self.bits & ~other.bits) }
+    public func contains(_ slot: Int) -> Bool { self.bits & (1 << UInt16(slot)) != 0 }
+    public mutating func insert(_ slot: Int) { self.bits |= 1 << UInt16(slot) }
+    public mutating func remove(_ slot: Int) { self.bits &= ~(1 << UInt16(slot)) }
+    public func union(_ other: SlotSet) -> SlotSet { SlotSet(bits: self.bits | other.bits) }
+    public func intersection(_ other: SlotSet) -> SlotSet { SlotSet(bits: self.bits & other.bits) }
+    public func subtracting(_ other: SlotSet) -> SlotSet { SlotSet(bits: self.bits & ~other.bits) }
 
     private init(bits: UInt16) { self.bits = bits }
 
     /// Iterates over the slots in ascending order.
-    package func makeIterator() -> Iterator { Iterator(bits: self.bits) }
+    public func makeIterator() -> Iterator { Iterator(bits: self.bits) }
 
-    package struct Iterator: IteratorProtocol {
+    public struct Iterator: IteratorProtocol {
         fileprivate var bits: UInt16
 
-        package mutating func next() -> Int? {
+        public mutating func next() -> Int? {
             if self.bits == 0 { return nil }
             let slot = self.bits.trailingZeroBitCount
             self.bits &= self.bits &- 1

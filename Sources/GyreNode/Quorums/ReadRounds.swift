@@ -48,7 +48,7 @@ struct ReadRound {
 /// other gets of a snapshot are refused with `conflict`, and the caller reads their keys in another way.
 extension Node {
     /// Whether the node needs the input `turnEnded`.
-    package var hasOpenRounds: Bool { !self.openRounds.isEmpty }
+    public var hasOpenRounds: Bool { !self.openRounds.isEmpty }
 
     // MARK: - Beginning
 

@@ -1,34 +1,34 @@
-package import GyreBase
+public import GyreBase
 import GyreMessages
-package import NIOCore
+public import NIOCore
 
 /// Describes a request that took longer than `NodeOptions.slowThreshold`, including its quorum and its timings.
-package struct SlowRequest: Hashable, Sendable {
-    package enum Operation: String, Hashable, Sendable {
+public struct SlowRequest: Hashable, Sendable {
+    public enum Operation: String, Hashable, Sendable {
         case put, get, delete
     }
 
-    package var operation: Operation
-    package var bucket: ByteBuffer
+    public var operation: Operation
+    public var bucket: ByteBuffer
     /// The token of the key. The key itself is omitted because it may be confidential.
-    package var token: Token
+    public var token: Token
     /// R or W.
-    package var needed: Int
+    public var needed: Int
     /// The number of replicas that had answered the read or stored the write when the client was answered.
-    package var got: Int
+    public var got: Int
     /// Whether the request succeeded.
-    package var isDone: Bool
+    public var isDone: Bool
     /// The replicas in order of preference, with each fallback in the slot of the owner that it replaced.
-    package var asked: [NodeID]
+    public var asked: [NodeID]
     /// The time until the local disk answered, or nil if it had not answered.
-    package var localDisk: TimeSpan?
+    public var localDisk: TimeSpan?
     /// The time until the client was answered.
-    package var total: TimeSpan
+    public var total: TimeSpan
     /// Whether a further replica was asked because one was slow.
-    package var wasHedged: Bool
+    public var wasHedged: Bool
     /// The owner to which the request was forwarded. If set, `asked` contains only this owner, and `got` is 0 unless
     /// the request succeeded.
-    package var handedTo: NodeID?
+    public var handedTo: NodeID?
 }
 
 extension Node {

@@ -1,8 +1,8 @@
 import GyreBase
 import GyreMembership
-package import GyreMessages
+public import GyreMessages
 import GyreStorage
-package import NIOCore
+public import NIOCore
 
 /// A request that waits until all regions have each other's writes.
 final class Barrier {
@@ -169,7 +169,7 @@ extension Node {
     }
 
     /// Returns the reason why a bucket cannot be written in this region, or nil if it can.
-    package mutating func refusal(ofWritesTo bucket: ByteBuffer) -> Failure? {
+    public mutating func refusal(ofWritesTo bucket: ByteBuffer) -> Failure? {
         guard let home = self.buckets.table.properties(of: bucket)?.home else { return nil }
         // A removed region refuses writes even as the home, because the other regions may have chosen a new home.
         if !home.isMoving, home.region == self.regions.name, !self.regions.isRemoved {

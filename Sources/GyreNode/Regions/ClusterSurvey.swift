@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
 import GyreMembership
 import GyreMessages
@@ -153,7 +153,7 @@ extension Node {
 
     /// Answers `LinkEffect.findLargeCollection` with one of the cluster's large collections, or with nil if it has
     /// none.
-    package mutating func noteLargeCollection(_ name: ObjectName?, forLink connection: UInt64) {
+    public mutating func noteLargeCollection(_ name: ObjectName?, forLink connection: UInt64) {
         self.regions.connections[connection]?.survey?.noteLargeCollection(name)
     }
 

@@ -37,7 +37,7 @@ struct FirstFills {
 /// Tracks whether the local region has received the keys that the other regions had when they were linked.
 extension Node {
     /// The region whose keys this node must have before it is ready for clients; nil if it waits for none.
-    package var regionAwaitedForReadiness: String? {
+    public var regionAwaitedForReadiness: String? {
         guard !self.regions.isRemoved else { return nil }
         for fill in self.regions.fills.entries where fill.stage == .runningFromEmpty {
             if let record = self.regions.staged[fill.source], !record.isRemoved { return record.region }

@@ -1,10 +1,10 @@
-package import GyreBase
-package import GyreMessages
+public import GyreBase
+public import GyreMessages
 import NIOCore
 
 /// A batch of records from another region, until it is answered.
-package final class Arrival {
-    package let tag: UInt64
+public final class Arrival {
+    public let tag: UInt64
     /// The sender's tag for the batch, and the number of the connection that carried it.
     let remoteTag: UInt64
     let connection: UInt64
@@ -18,14 +18,14 @@ package final class Arrival {
     /// The journal tails in `unmerged` that depend on writes which this region does not have.
     var gaps: [JournalGap] = []
     /// The records that the sender has to send again.
-    package fileprivate(set) var unmerged: [Unmerged] = []
+    public fileprivate(set) var unmerged: [Unmerged] = []
     /// The memory that the batch occupies, with an estimate of the overhead of each record.
     fileprivate let bytes: Int
     fileprivate var nextPlace = 0
     fileprivate var unfinishedRecords: Int
 
     /// A batch that has just arrived. It must not be empty.
-    package init(_ tag: UInt64, _ records: [NamedRecord], remoteTag: UInt64, connection: UInt64) {
+    public init(_ tag: UInt64, _ records: [NamedRecord], remoteTag: UInt64, connection: UInt64) {
         precondition(!records.isEmpty, "an empty batch would never be answered")
         self.tag = tag
         self.remoteTag = remoteTag
@@ -39,28 +39,28 @@ package final class Arrival {
 /// The records that other regions have sent to this node and that are not merged yet (docs/internals/regions.md).
 ///
 /// Until `endMerge`, a record is in exactly one of three states: queued, waiting for its segments, or being merged.
-package struct Inbox {
+public struct Inbox {
     /// One record of a batch.
-    package struct Item {
-        package let arrival: Arrival
-        package let place: Int
+    public struct Item {
+        public let arrival: Arrival
+        public let place: Int
 
-        package var record: NamedRecord { self.arrival.records[self.place] }
+        public var record: NamedRecord { self.arrival.records[self.place] }
     }
 
     /// The head of a long list. It is merged only after this region has the segments that it names.
-    package struct Head {
-        package let item: Item
+    public struct Head {
+        public let item: Item
         /// The segments that have not arrived. In a head returned by `takeHeads`, this is empty unless the wait timed
         /// out.
-        package fileprivate(set) var missing: [ObjectName]
+        public fileprivate(set) var missing: [ObjectName]
         fileprivate let deadline: Instant
     }
 
     /// The maximum number of concurrent merges.
-    package static let mergesMax = 128
+    public static let mergesMax = 128
     /// Further batches are refused while the unanswered ones occupy this much memory.
-    package static let bytesMax = 64 << 20
+    public static let bytesMax = 64 << 20
     private static let knownSegmentsMax = 16_384
 
     private var arrivals: [UInt64: Arrival] = [:]
@@ -75,24 +75,24 @@ package struct Inbox {
     private var probes: [UInt64: ObjectName] = [:]
     private var nextProbeAt = Instant.start
 
-    package init() {}
+    public init() {}
 
     /// Whether every batch has been answered.
-    package var isEmpty: Bool { self.arrivals.isEmpty }
+    public var isEmpty: Bool { self.arrivals.isEmpty }
 
     /// Whether another batch is accepted.
-    package var hasRoom: Bool { self.bytes < Self.bytesMax }
+    public var hasRoom: Bool { self.bytes < Self.bytesMax }
 
     /// The tags of the unanswered batches, sorted.
-    package var tags: [UInt64] { self.arrivals.keys.sorted() }
+    public var tags: [UInt64] { self.arrivals.keys.sorted() }
 
     /// The unanswered batch that has `tag`.
-    package func arrival(_ tag: UInt64) -> Arrival? { self.arrivals[tag] }
+    public func arrival(_ tag: UInt64) -> Arrival? { self.arrivals[tag] }
 
     // MARK: - Merging
 
     /// Queues the records of a batch.
-    package mutating func add(_ arrival: Arrival) {
+    public mutating func add(_ arrival: Arrival) {
         self.arrivals[arrival.tag] = arrival
         self.queue.append(arrival)
         self.bytes += arrival.bytes
@@ -100,7 +100,7 @@ package struct Inbox {
 
     /// Removes and returns the next queued record, if another merge may begin. The caller must call `beginMerge` or
     /// `delay`.
-    package mutating func takeQueued() -> Item? {
+    public mutating func takeQueued() -> Item? {
         guard self.merges < Self.mergesMax, let arrival = self.queue.first else { return nil }
         let item = Item(arrival: arrival, place: arrival.nextPlace)
         arrival.nextPlace += 1
@@ -109,10 +109,10 @@ package struct Inbox {
     }
 
     /// A record is being merged. The caller must call `endMerge`, even if the merge is refused.
-    package mutating func beginMerge() { self.merges += 1 }
+    public mutating func beginMerge() { self.merges += 1 }
 
     /// Ends a merge; `failure` is nil if it succeeded. Returns true if the batch is complete and must be answered.
-    package mutating func endMerge(of arrival: Arrival, failure: Unmerged?) -> Bool {
+    public mutating func endMerge(of arrival: Arrival, failure: Unmerged?) -> Bool {
         precondition(self.merges > 0 && arrival.unfinishedRecords > 0, "the record was not being merged")
         self.merges -= 1
         if let failure { arrival.unmerged.append(failure) }
@@ -126,10 +126,10 @@ package struct Inbox {
     // MARK: - Heads of long lists
 
     /// Whether this region is known to have all these segments.
-    package func hasSegments(_ names: [ObjectName]) -> Bool { names.allSatisfy(self.knownSegments.contains) }
+    public func hasSegments(_ names: [ObjectName]) -> Bool { names.allSatisfy(self.knownSegments.contains) }
 
     /// Makes a record wait for its segments, at most until `deadline`.
-    package mutating func delay(_ item: Item, for segments: [ObjectName], until deadline: Instant) {
+    public mutating func delay(_ item: Item, for segments: [ObjectName], until deadline: Instant) {
         self.heads.append(Head(item: item, missing: segments, deadline: deadline))
     }
 
@@ -137,7 +137,7 @@ package struct Inbox {
     /// waits, or if the next round of lookups is not due.
     ///
     /// The caller must call `beginMerge` for each head, and then look up `missingSegments`.
-    package mutating func takeHeads(at now: Instant) -> [Head]? {
+    public mutating func takeHeads(at now: Instant) -> [Head]? {
         guard !self.heads.isEmpty, self.probes.isEmpty, now >= self.nextProbeAt else { return nil }
         self.nextProbeAt = now.advanced(by: .milliseconds(30))
         var released: [Head] = []
@@ -152,13 +152,13 @@ package struct Inbox {
     }
 
     /// The segments to look up next, sorted.
-    package var missingSegments: [ObjectName] { Set(self.heads.flatMap { $0.missing.prefix(64) }).sorted() }
+    public var missingSegments: [ObjectName] { Set(self.heads.flatMap { $0.missing.prefix(64) }).sorted() }
 
     /// A segment is being looked up under `tag`.
-    package mutating func beginProbe(_ tag: UInt64, for segment: ObjectName) { self.probes[tag] = segment }
+    public mutating func beginProbe(_ tag: UInt64, for segment: ObjectName) { self.probes[tag] = segment }
 
     /// The lookup under `tag` has ended.
-    package mutating func endProbe(_ tag: UInt64, isFound: Bool) {
+    public mutating func endProbe(_ tag: UInt64, isFound: Bool) {
         guard let segment = self.probes.removeValue(forKey: tag), isFound else { return }
         self.knownSegments.insert(segment)
     }
@@ -167,7 +167,7 @@ package struct Inbox {
 
     /// Recounts the totals. `mergesInFlight` is the number of disk requests and puts that the node has for received
     /// records.
-    package func checkInvariants(mergesInFlight: Int) throws(InvariantViolation) {
+    public func checkInvariants(mergesInFlight: Int) throws(InvariantViolation) {
         var bytes = 0
         var unfinishedRecords = 0
         for arrival in self.arrivals.values {

@@ -1,19 +1,19 @@
-package import GyreBase
-package import GyreMessages
+public import GyreBase
+public import GyreMessages
 
 /// Finds keys that exist in both of two clusters, by a merge join of their listings. It keeps at most one page of each
 /// listing.
-package struct KeyJoin: Sendable {
+public struct KeyJoin: Sendable {
     /// One of the two clusters.
-    package enum Side: Sendable {
+    public enum Side: Sendable {
         case local
         case remote
     }
 
     /// A page that the join needs.
-    package struct Request: Equatable, Sendable {
-        package let side: Side
-        package let from: ListPosition
+    public struct Request: Equatable, Sendable {
+        public let side: Side
+        public let from: ListPosition
     }
 
     private struct Cursor {
@@ -28,12 +28,12 @@ package struct KeyJoin: Sendable {
     private var local = Cursor()
     private var remote = Cursor()
     /// The common keys found so far. The join stops at the first pair of pages that has any.
-    package private(set) var collisions: [ObjectName] = []
+    public private(set) var collisions: [ObjectName] = []
 
-    package init() {}
+    public init() {}
 
     /// The next page to fetch; nil once the result is known. It skips ranges in which the other side has no keys.
-    package var request: Request? {
+    public var request: Request? {
         guard self.collisions.isEmpty, let local = self.local.lowerBound, let remote = self.remote.lowerBound else {
             return nil
         }
@@ -41,7 +41,7 @@ package struct KeyJoin: Sendable {
     }
 
     /// Adds the page that answers `request`. Returns false if the page is not a valid answer.
-    package mutating func add(_ names: [ObjectName], next: ListPosition?, from side: Side) -> Bool {
+    public mutating func add(_ names: [ObjectName], next: ListPosition?, from side: Side) -> Bool {
         guard let request = self.request, request.side == side, next.map({ $0 > request.from }) ?? true,
             zip(names, names.dropFirst()).allSatisfy({ $0 < $1 })
         else { return false }

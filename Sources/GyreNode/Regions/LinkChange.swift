@@ -1,7 +1,7 @@
 /// A step in linking or removing a region, for the audit log. It omits the reason, because a reason can contain keys.
-package struct LinkChange: Hashable, Sendable {
+public struct LinkChange: Hashable, Sendable {
     /// What has happened.
-    package enum Kind: Hashable, Sendable {
+    public enum Kind: Hashable, Sendable {
         /// This node has accepted the other region's request for a first link.
         case accepted
         /// This node has refused such a request.
@@ -16,10 +16,10 @@ package struct LinkChange: Hashable, Sendable {
         case removed
     }
 
-    package let kind: Kind
-    package let region: String
+    public let kind: Kind
+    public let region: String
     /// The connection of the other region's request, if the change answers one.
-    package var connection: UInt64?
+    public var connection: UInt64?
 }
 
 extension Node {

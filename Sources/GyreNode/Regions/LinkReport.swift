@@ -1,12 +1,12 @@
 import GyreBase
-package import GyreMessages
+public import GyreMessages
 import GyreRing
 import GyreStorage
 
 /// Statistics of region links. Members exchange their own figures, so that each can report those of the whole region.
 extension Node {
     /// The figures of each link, sorted by region name.
-    package var linkFigures: [LinkFigures] {
+    public var linkFigures: [LinkFigures] {
         let others = self.peers.reachable.flatMap { self.regions.shares[$0] ?? [] }
         return self.regions.remotes.map { remote in
             var figures = remote.figures

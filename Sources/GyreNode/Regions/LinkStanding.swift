@@ -1,6 +1,6 @@
 import GyreBase
-package import GyreMembership
-package import GyreMessages
+public import GyreMembership
+public import GyreMessages
 import NIOCore
 
 /// What a node has learned since startup about whether it may use its stored links.
@@ -23,7 +23,7 @@ struct LinkStanding {
 
 extension MemberRecord {
     /// The name of the label of a node that runs with `--region-links off`.
-    package static let linksOffLabel = "links-off"
+    public static let linksOffLabel = "links-off"
 
     var hasLinksOff: Bool { self.labels.contains { $0.name == Self.linksOffLabel } }
 }
@@ -31,10 +31,10 @@ extension MemberRecord {
 /// When a node may link, and how its region unlinks itself (docs/internals/regions.md).
 extension Node {
     /// Why this node's region is no longer linked; nil if it is linked or never was.
-    package var regionRemoval: RemovalCause? { self.regions.removal }
+    public var regionRemoval: RemovalCause? { self.regions.removal }
 
     /// Whether this node runs with `--region-links off`.
-    package var hasLinksOff: Bool { self.membership.me.hasLinksOff }
+    public var hasLinksOff: Bool { self.membership.me.hasLinksOff }
 
     /// The reason why this node neither opens nor accepts links now; nil if there is none.
     var linkObstacle: String? {

@@ -1,11 +1,11 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import GyreMessages
-package import GyreStorage
+public import GyreMessages
+public import GyreStorage
 import NIOCore
 
 /// Counts the unfinished shipments of one page of the change log, or of one comparison.
-package final class Ticket {
+public final class Ticket {
     /// The first log entry of a page that needed a shipment.
     struct PageStart {
         let position: UInt64
@@ -14,10 +14,10 @@ package final class Ticket {
 
     /// Nil for a comparison.
     let page: PageStart?
-    package fileprivate(set) var openShipments = 0
+    public fileprivate(set) var openShipments = 0
 
     /// A ticket for a comparison.
-    package init() { self.page = nil }
+    public init() { self.page = nil }
 
     fileprivate init(page: PageStart) { self.page = page }
 }
@@ -27,7 +27,7 @@ package final class Ticket {
 ///
 /// Until `finish`, a shipment is in exactly one of four states: ready, postponed, being read, or in flight in a
 /// `Batch`.
-package struct Outbox {
+public struct Outbox {
     private struct Postponed {
         let shipment: Shipment
         let due: Instant
@@ -48,9 +48,9 @@ package struct Outbox {
     private let postponedMax: Int
 
     /// The log position at which the next page begins.
-    package private(set) var nextPosition: UInt64
+    public private(set) var nextPosition: UInt64
     /// The time of the last log entry that was read; nil if that entry was the last in the log.
-    package private(set) var backlogTime: WallTime?
+    public private(set) var backlogTime: WallTime?
     /// `ChangeLogState.updates` when the last page was requested.
     private var updatesAtLastPage: UInt64 = 0
     private var isReadingPage = false
@@ -83,32 +83,32 @@ package struct Outbox {
     var wholeTransfers = WholeTransferPace()
 
     /// An empty outbox for a region that has acknowledged the log up to `position`.
-    package init(position: UInt64, options: RegionOptions = RegionOptions()) {
+    public init(position: UInt64, options: RegionOptions = RegionOptions()) {
         self.nextPosition = position
         self.postponedMax = options.postponedMax
     }
 
     /// Whether more shipments may be added.
-    package var hasRoom: Bool { self.ready.count < Self.readyMax && self.postponed.count < self.postponedMax }
+    public var hasRoom: Bool { self.ready.count < Self.readyMax && self.postponed.count < self.postponedMax }
 
     /// Whether so many shipments are postponed that further ones would soon stop the reading of the log.
-    package var isCrowded: Bool { self.postponed.count >= self.postponedMax / 2 }
+    public var isCrowded: Bool { self.postponed.count >= self.postponedMax / 2 }
 
     /// The other region has every change before this log position, except those that were left to a comparison.
-    package var acknowledged: UInt64 { self.firstOpenPage?.position ?? self.nextPosition }
+    public var acknowledged: UInt64 { self.firstOpenPage?.position ?? self.nextPosition }
 
     /// The time of the oldest change that was read from the log and is not acknowledged.
-    package var oldestOpenTime: WallTime? { self.firstOpenPage?.time }
+    public var oldestOpenTime: WallTime? { self.firstOpenPage?.time }
 
     /// The number of keys that wait because they are large collections.
-    package var pacedKeyCount: Int { Set(self.postponed.filter(\.isPaced).map(\.shipment.name)).count }
+    public var pacedKeyCount: Int { Set(self.postponed.filter(\.isPaced).map(\.shipment.name)).count }
 
     var hasPendingReads: Bool { self.pendingReads > 0 }
 
     private var firstOpenPage: Ticket.PageStart? { self.pages.first { $0.openShipments > 0 }?.page }
 
     /// Resets `allowance`, and moves the postponed shipments that are due back to `ready`.
-    package mutating func tick(at now: Instant) {
+    public mutating func tick(at now: Instant) {
         self.allowance = Self.readyMax
         self.pages.removeAll { $0.openShipments == 0 }
         guard now >= self.nextResumeAt else { return }
@@ -132,7 +132,7 @@ package struct Outbox {
     }
 
     /// Returns the position from which to read a page, if one may be read. The caller must then call `endPage`.
-    package mutating func beginPage(logUpdates: UInt64) -> UInt64? {
+    public mutating func beginPage(logUpdates: UInt64) -> UInt64? {
         guard !self.isReadingPage, self.hasRoom else { return nil }
         self.isReadingPage = true
         self.updatesAtLastPage = logUpdates
@@ -140,13 +140,13 @@ package struct Outbox {
     }
 
     /// The disk has answered the request for a page.
-    package mutating func endPage() {
+    public mutating func endPage() {
         precondition(self.isReadingPage, "no page of the change log was requested")
         self.isReadingPage = false
     }
 
     /// Adds a shipment for each name in `page` that needs one. The next page begins at `next`.
-    package mutating func add(_ page: LogPage, next: UInt64) {
+    public mutating func add(_ page: LogPage, next: UInt64) {
         var pageTicket: Ticket?
         for entry in page.entries {
             for logged in entry.names where logged.origin != .received {
@@ -168,14 +168,14 @@ package struct Outbox {
     }
 
     /// Continues at `position` without reading the entries before it. A comparison has to find their changes.
-    package mutating func skip(to position: UInt64) {
+    public mutating func skip(to position: UInt64) {
         self.nextPosition = position
         self.backlogTime = nil
         self.covered = [:]
     }
 
     /// Adds a shipment for each key that a comparison found to differ.
-    package mutating func add(differing names: [ObjectName], _ ticket: Ticket) {
+    public mutating func add(differing names: [ObjectName], _ ticket: Ticket) {
         // Keep the NIOCore import. Without it, `ready.append` compiles to a generic version that copies the whole
         // buffer.
         for name in names { self.add(Shipment(name, ticket)) }
@@ -191,7 +191,7 @@ package struct Outbox {
 
     /// Removes and returns the next ready shipment, if the limits allow another read. The caller must move it to
     /// another state.
-    package mutating func takeReady() -> Shipment? {
+    public mutating func takeReady() -> Shipment? {
         while self.mayRead, let shipment = self.ready.popFirst() {
             self.readyNames.remove(shipment.name)
             self.allowance -= 1
@@ -214,23 +214,23 @@ package struct Outbox {
     }
 
     /// The record of a shipment is being read, from the local disk or from its holder.
-    package mutating func beginRead() { self.pendingReads += 1 }
+    public mutating func beginRead() { self.pendingReads += 1 }
 
     /// A read has ended. The caller must move its shipment to another state.
-    package mutating func endRead() {
+    public mutating func endRead() {
         precondition(self.pendingReads > 0, "no record was being read")
         self.pendingReads -= 1
     }
 
     /// Adds the record of a shipment to a batch. It is in flight until `complete`.
-    package mutating func send(_ record: NamedRecord, for shipment: Shipment, in batch: inout Batch) {
+    public mutating func send(_ record: NamedRecord, for shipment: Shipment, in batch: inout Batch) {
         batch.append(record, for: shipment)
         self.inFlightRecords += 1
         self.inFlightBytes += record.bytes
     }
 
     /// A batch was answered or lost. The caller must move each of its shipments to another state.
-    package mutating func complete(_ batch: Batch) {
+    public mutating func complete(_ batch: Batch) {
         precondition(self.inFlightRecords >= batch.shipments.count, "the batch was not in flight")
         self.inFlightRecords -= batch.shipments.count
         self.inFlightBytes -= batch.bytes
@@ -253,7 +253,7 @@ package struct Outbox {
     }
 
     /// Makes a shipment wait until `due`, unless another postponed shipment covers it.
-    package mutating func postpone(_ shipment: Shipment, until due: Instant, isPaced: Bool = false) {
+    public mutating func postpone(_ shipment: Shipment, until due: Instant, isPaced: Bool = false) {
         if self.isRedundant(shipment) { return self.finish(shipment) }
         shipment.isMarkReported = false
         shipment.remoteContext = nil
@@ -262,7 +262,7 @@ package struct Outbox {
     }
 
     /// The shipment was acknowledged, is no longer needed, or was left to a comparison.
-    package mutating func finish(_ shipment: Shipment) {
+    public mutating func finish(_ shipment: Shipment) {
         precondition(shipment.ticket.openShipments > 0, "a shipment was finished twice")
         shipment.ticket.openShipments -= 1
         if shipment.ticket.page == nil { self.openComparisonShipments -= 1 }
@@ -271,7 +271,7 @@ package struct Outbox {
     // MARK: - Record sizes and journals
 
     /// Updates the expected record size after a record was read.
-    package mutating func noteRecord(bytes: Int) {
+    public mutating func noteRecord(bytes: Int) {
         self.expectedRecordBytes = max(bytes, self.expectedRecordBytes - self.expectedRecordBytes / 16)
     }
 
@@ -289,7 +289,7 @@ package struct Outbox {
     // MARK: - Invariants
 
     /// Recounts the totals from the reads and the unanswered batches, which the node tracks.
-    package func checkInvariants(readsInFlight: Int, batches: [Batch]) throws(InvariantViolation) {
+    public func checkInvariants(readsInFlight: Int, batches: [Batch]) throws(InvariantViolation) {
         try requireTotal("reads for a region", self.pendingReads, recounted: readsInFlight)
         try requireTotal(
             "records in flight to a region", self.inFlightRecords,

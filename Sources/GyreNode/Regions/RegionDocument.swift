@@ -3,9 +3,9 @@ import GyreMessages
 import NIOCore
 
 /// The stored region links are unreadable or belong to another region, so the node cannot start.
-package struct RegionDocumentError: Error, CustomStringConvertible {
+public struct RegionDocumentError: Error, CustomStringConvertible {
     /// The error message for the operator.
-    package let description: String
+    public let description: String
 }
 
 /// What a node stores about a link.

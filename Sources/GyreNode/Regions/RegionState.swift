@@ -1,28 +1,28 @@
-package import GyreBase
-package import GyreMembership
-package import GyreMessages
+public import GyreBase
+public import GyreMembership
+public import GyreMessages
 import GyreRing
-package import NIOCore
+public import NIOCore
 
 /// Options for a node's region and its change log.
-package struct RegionOptions: Sendable {
+public struct RegionOptions: Sendable {
     /// The name of the region. If empty, the node adopts the name that the other members use.
-    package var name = ""
+    public var name = ""
     /// The maximum size of the change log. Beyond it, the oldest entries are removed.
-    package var logBytesMax: UInt64 = 256 << 20
+    public var logBytesMax: UInt64 = 256 << 20
     /// How long the log is kept for the change feed after a reader's last request.
-    package var watchSpan = TimeSpan.seconds(86_400)
+    public var watchSpan = TimeSpan.seconds(86_400)
     /// Repeated whole transfers of collections of this size or more are rate-limited (`WholeTransferPace`).
-    package var pacedBytes = 64 << 10
+    public var pacedBytes = 64 << 10
     /// How many records may wait for another attempt to send them to one region.
-    package var postponedMax = 16_384
+    public var postponedMax = 16_384
 
-    package init() {}
+    public init() {}
 }
 
 /// An event on a connection between regions. A connection carries messages in both directions, in order, and loses none
 /// until it closes.
-package enum LinkInput: Sendable {
+public enum LinkInput: Sendable {
     /// A connection has opened, with a number from the shell. `dialled` is nil if the remote node opened it.
     case opened(UInt64, dialled: PeerAddress?)
     /// Data has arrived. The message is nil if only a part of a long message has arrived.
@@ -38,7 +38,7 @@ package enum LinkInput: Sendable {
 }
 
 /// An action that a node requests for connections between regions.
-package enum LinkEffect: Sendable {
+public enum LinkEffect: Sendable {
     /// Opens a connection. The result arrives as `LinkInput.opened` or `LinkInput.failed`.
     case dial(PeerAddress)
     /// Sends a message. Only a pub/sub message may be dropped.
@@ -280,7 +280,7 @@ enum RegionWork {
 
 extension MemberRecord {
     /// The name of the label that gives the node's address for other regions, if that differs from `address`.
-    package static let regionAddressLabel = "far"
+    public static let regionAddressLabel = "far"
 
     var asRemoteMember: RemoteMember {
         let address = self.labels.first { $0.name == Self.regionAddressLabel }?.value

@@ -8,10 +8,10 @@ import NIOCore
 /// The table of regions, and the message handling and timers for regions (docs/internals/regions.md).
 extension Node {
     /// The name of this node's region; empty if it has none.
-    package var regionName: String { self.regions.name }
+    public var regionName: String { self.regions.name }
 
     /// Whether this region is linked with another region.
-    package var isLinked: Bool { !self.regions.remotes.isEmpty }
+    public var isLinked: Bool { !self.regions.remotes.isEmpty }
 
     func isLinked(with region: String) -> Bool { self.regions.remotes.contains { $0.record.region == region } }
 

@@ -1,13 +1,13 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
 import GyreMessages
 import NIOCore
 
 /// A key whose current record must be sent to another region. Each attempt reads the record again.
-package final class Shipment {
-    package let name: ObjectName
+public final class Shipment {
+    public let name: ObjectName
     /// The owner that has the write once this node's hint is delivered; nil if the local disk has it.
-    package let holder: NodeID?
+    public let holder: NodeID?
     let ticket: Ticket
     /// Only the journal entries after this mark are read; nil for the whole record.
     var after: JournalMark?
@@ -30,16 +30,16 @@ package final class Shipment {
 }
 
 /// The records of one message to another region.
-package struct Batch {
+public struct Batch {
     private static let countMax = 256
     private static let bytesMax = 256 << 10
 
-    package private(set) var shipments: [Shipment] = []
-    package private(set) var bytes = 0
+    public private(set) var shipments: [Shipment] = []
+    public private(set) var bytes = 0
     /// Empty once the batch has been sent.
     private var records: [NamedRecord] = []
 
-    package init() {}
+    public init() {}
 
     var isFull: Bool { self.shipments.count >= Self.countMax || self.bytes >= Self.bytesMax }
 

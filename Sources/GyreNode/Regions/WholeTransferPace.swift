@@ -1,10 +1,10 @@
-package import GyreBase
+public import GyreBase
 
 /// Limits the rate at which a node repeatedly sends the same large collections whole to one region.
 ///
 /// The first transfer of a key is free, so that the first fill of a region is not slowed down. All repeated transfers
 /// share one budget, however many keys they are for.
-package struct WholeTransferPace {
+public struct WholeTransferPace {
     /// About how long the other region needs to receive and store a collection. It is not sent again during this time.
     static let arrival = TimeSpan.milliseconds(400)
     /// The combined rate limit for all nodes of a region.
@@ -22,17 +22,17 @@ package struct WholeTransferPace {
     private var nextTransferAt = Instant.start
     private var nextCleanupAt = Instant.start
 
-    package init() {}
+    public init() {}
 
     /// How long the key must wait before it is sent whole; nil if it need not wait.
-    package func delay(of token: Token, at now: Instant) -> TimeSpan? {
+    public func delay(of token: Token, at now: Instant) -> TimeSpan? {
         guard let last = self.recent[token] else { return nil }
         let earliest = max(last.arrivesAt, self.nextTransferAt)
         return now < earliest ? earliest.since(now) : nil
     }
 
     /// Records a whole transfer of a key. `senders` is the number of nodes that share the link's rate.
-    package mutating func noteTransfer(of token: Token, bytes: Int, senders: Int, at now: Instant) {
+    public mutating func noteTransfer(of token: Token, bytes: Int, senders: Int, at now: Instant) {
         if self.recent[token] != nil {
             let milliseconds = bytes * senders * 1_000 / Self.bytesPerSecond
             self.nextTransferAt = max(now, self.nextTransferAt).advanced(by: .milliseconds(Int64(milliseconds)))
@@ -43,7 +43,7 @@ package struct WholeTransferPace {
     }
 
     /// Forgets old transfers, but not while the rate limit is delaying keys, which would then count as new.
-    package mutating func forgetOldTransfers(at now: Instant) {
+    public mutating func forgetOldTransfers(at now: Instant) {
         guard now >= self.nextCleanupAt,
             now >= self.nextTransferAt.advanced(by: .seconds(1)) || self.recent.count > 65_536
         else { return }

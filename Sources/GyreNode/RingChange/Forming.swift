@@ -1,5 +1,5 @@
 import GyreBase
-package import GyreMembership
+public import GyreMembership
 import GyreMessages
 import GyreRing
 import NIOCore
@@ -24,10 +24,10 @@ struct EarlyRequest {
 /// founder has the cluster ID.
 extension Node {
     /// Whether the first ring is committed. From then on, ownership moves only through ring changes.
-    package var isFormed: Bool { self.ringChange.state.version > 0 }
+    public var isFormed: Bool { self.ringChange.state.version > 0 }
 
     /// The seeds that the founding of a cluster waits for; empty once the node has a ring.
-    package var awaitedSeeds: [PeerAddress] {
+    public var awaitedSeeds: [PeerAddress] {
         guard !self.isFormed else { return [] }
         let living = self.membership.livingNodes
         if !self.membership.includesRequiredSeeds(living) { return self.membership.missingSeeds(among: living) }
@@ -101,7 +101,7 @@ extension Node {
     }
 
     /// Whether this node forms a cluster alone and immediately, because it has no seeds and knows no other member.
-    package var isFormingAlone: Bool {
+    public var isFormingAlone: Bool {
         self.ringChange.state.version == 0 && self.options.membership.formsCluster && !self.membership.hasSeeds
             && self.membership.me.replaces == nil && self.membership.members.count == 1
             && (self.identity.mayFound || self.ringChange.isConfirmed)

@@ -7,7 +7,7 @@ import GyreRing
 /// proceeds like any other ring change.
 extension Node {
     /// The value of N that this node sends in a handshake.
-    package var handshakeReplicas: UInt8 {
+    public var handshakeReplicas: UInt8 {
         self.ringState.replicas == nil ? UInt8(self.options.quorum.replicas) : SettingsRefusal.replicasOfRing
     }
 

@@ -1,59 +1,59 @@
-package import GyreBase
+public import GyreBase
 import GyreMembership
 import GyreMessages
 import GyreRing
 import NIOCore
 
 /// The stored ring cannot be decoded, although its checksum is valid.
-package struct RingDocumentError: Error, Equatable, Sendable, CustomStringConvertible {
+public struct RingDocumentError: Error, Equatable, Sendable, CustomStringConvertible {
     /// What is wrong with the bytes.
-    package let reason: DecodeError
+    public let reason: DecodeError
 
     /// The error message for the operator.
-    package var description: String {
+    public var description: String {
         "cannot read the stored ring (\(self.reason)); either a newer version of Gyre wrote it or this is a bug"
     }
 }
 
 /// Options for ring changes.
-package struct RingChangeOptions: Hashable, Sendable {
+public struct RingChangeOptions: Hashable, Sendable {
     /// How long the desired set of owners must be stable before the owner with the lowest ID proposes it. This combines
     /// several membership changes into one ring change.
-    package var settleDelay = TimeSpan.milliseconds(200)
+    public var settleDelay = TimeSpan.milliseconds(200)
     /// The additional delay for each further owner in ID order, so that normally only the first owner proposes.
-    package var proposalDelay = TimeSpan.seconds(3)
+    public var proposalDelay = TimeSpan.seconds(3)
     /// How long the founders of a new cluster must be unchanged before the first ring is proposed.
-    package var formingDelay = TimeSpan.seconds(1)
+    public var formingDelay = TimeSpan.seconds(1)
     /// How often the hash of the ring state is sent to one random peer.
-    package var gossipInterval = TimeSpan.seconds(1)
+    public var gossipInterval = TimeSpan.seconds(1)
     /// How often a node checks whether the ring's owners still match the member records.
-    package var lookInterval = TimeSpan.milliseconds(50)
+    public var lookInterval = TimeSpan.milliseconds(50)
     /// How often a node that does not know the ring asks for it.
-    package var askInterval = TimeSpan.milliseconds(200)
+    public var askInterval = TimeSpan.milliseconds(200)
     /// The maximum number of concurrent comparisons on a node that gains partitions.
-    package var fetchMax = 4
+    public var fetchMax = 4
     /// The maximum number of partitions that are handed over concurrently.
-    package var handoversMax = 2
+    public var handoversMax = 2
     /// The maximum number of objects removed by one disk request.
-    package var removeMax = 128
+    public var removeMax = 128
 
     /// On a node that serves clients, the pause after removing a page, as a multiple of the time that the removal took.
-    package var removeRest = 3
+    public var removeRest = 3
     /// Keys per second that a node fetches when it is the only one that gains partitions. A higher rate increases
     /// client latency. The default is for two processors.
-    package var fetchRate = 2 * Self.fetchRatePerProcessor
+    public var fetchRate = 2 * Self.fetchRatePerProcessor
     /// Keys per second that each node fetches when several gain partitions. Such nodes usually serve clients too.
-    package var fetchRateOfSeveral = 2 * Self.fetchRateOfSeveralPerProcessor
+    public var fetchRateOfSeveral = 2 * Self.fetchRateOfSeveralPerProcessor
     private static let fetchRatePerProcessor = 28_500
     private static let fetchRateOfSeveralPerProcessor = 10_000
 
     /// Scales both fetch rates to the node's number of processors.
-    package mutating func suit(processors: Int) {
+    public mutating func suit(processors: Int) {
         self.fetchRate = Self.fetchRatePerProcessor * max(1, processors)
         self.fetchRateOfSeveral = Self.fetchRateOfSeveralPerProcessor * max(1, processors)
     }
 
-    package init() {}
+    public init() {}
 }
 
 /// This node's progress in fetching the partitions that it gains in a ring change.

@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 import GyreMembership
 import GyreMerkle
 import GyreMessages
@@ -271,7 +271,7 @@ extension Node {
     }
 
     /// The nodes that the current ring change is waiting for at its present stage.
-    package var ringWaitsFor: [NodeID] {
+    public var ringWaitsFor: [NodeID] {
         let progress = self.ringChange.progress
         let isFetching = !self.ringState.isCanceling && progress.hasReached(.knows) && !progress.hasReached(.synced)
         return progress.awaited + (isFetching ? self.awaitedLeavers.filter { !self.isReachable($0) } : [])

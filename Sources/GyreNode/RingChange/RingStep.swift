@@ -2,7 +2,7 @@
 ///
 /// The node reports each point that it passes. The server ignores these reports. The simulator crashes nodes at these
 /// points, and a test verifies that it reaches each of them.
-package enum RingStep: String, Hashable, Sendable, CaseIterable {
+public enum RingStep: String, Hashable, Sendable, CaseIterable {
     // Forming a cluster, and learning of a ring.
     case clusterFormed, foundingProposed, foundingKept, newerRingLearned, newerRingKept, proposalsUnited
 

@@ -1,7 +1,7 @@
 import GyreBase
 import GyreMembership
 import GyreMessages
-package import GyreRing
+public import GyreRing
 import GyreStorage
 import NIOCore
 
@@ -11,18 +11,18 @@ import NIOCore
 /// acknowledgment. A ring state comes into force only after it is on disk.
 extension Node {
     /// The ring state that is in force, including any change in progress.
-    package var ringState: RingState { self.ringChange.state }
+    public var ringState: RingState { self.ringChange.state }
 
     /// Whether a ring change is in progress.
-    package var isRingChanging: Bool { self.ringChange.state.next != nil }
+    public var isRingChanging: Bool { self.ringChange.state.next != nil }
 
     /// Whether the cluster has formed, and no ring change is in progress or needed.
-    package var isRingSettled: Bool {
+    public var isRingSettled: Bool {
         self.ringState.version > 0 && self.ringState.next == nil && self.wantedOwners == nil
     }
 
     /// Whether this node no longer stores any partition that it does not own.
-    package var hasHandedOver: Bool {
+    public var hasHandedOver: Bool {
         self.ringChange.handovers.isEmpty && self.ringChange.cleanCount >= self.options.partitionCount
     }
 
@@ -36,7 +36,7 @@ extension Node {
     }
 
     /// The current owners, with each replaced node mapped to its replacement.
-    package var ringOwners: [RingMember] { self.baseOwners }
+    public var ringOwners: [RingMember] { self.baseOwners }
 
     /// Whether this node owns the partition of `token` in neither ring.
     func isForeign(_ token: Token) -> Bool {
@@ -76,7 +76,7 @@ extension Node {
     }
 
     /// Whether this node serves reads in the ring that it uses. A lost disk's replacement may not.
-    package var readsItsRing: Bool { !self.repairs.mustRebuild && self.ringChange.unusableReplicas != .all }
+    public var readsItsRing: Bool { !self.repairs.mustRebuild && self.ringChange.unusableReplicas != .all }
 
     /// Whether the local replica of this token must not be used. See `RingChangeState.unusableReplicas`.
     func isUnusableInChange(_ token: Token) -> Bool {

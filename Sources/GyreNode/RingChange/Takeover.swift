@@ -93,7 +93,7 @@ extension Node {
     }
 
     /// Why this node does not count as a replica, for a readiness probe; nil if it does, or is simply joining.
-    package var replicaShortcoming: String? {
+    public var replicaShortcoming: String? {
         let me = self.membership.me
         if me.state == .leaving { return "leaving" }
         if self.repairs.mustRebuild { return "rebuilding its data" }

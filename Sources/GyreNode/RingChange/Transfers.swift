@@ -289,10 +289,10 @@ extension Node {
     // MARK: - Leaving
 
     /// Whether this node has been removed, or is leaving and has handed over everything.
-    package var isDeparting: Bool { self.ringChange.isEmptied || self.isBanned }
+    public var isDeparting: Bool { self.ringChange.isEmptied || self.isBanned }
 
     /// While `waits` is true, a leaving node delays its last step, after which it would refuse requests.
-    package mutating func waitForClients(_ waits: Bool) { self.ringChange.waitsForClients = waits }
+    public mutating func waitForClients(_ waits: Bool) { self.ringChange.waitsForClients = waits }
 
     /// Asks the peers to mark this leaving node as removed, once it owns and stores nothing.
     mutating func finishLeaving() {

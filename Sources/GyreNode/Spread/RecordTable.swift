@@ -1,11 +1,11 @@
-package import GyreBase
-package import GyreMessages
-package import NIOCore
+public import GyreBase
+public import GyreMessages
+public import NIOCore
 
 /// The gossiped records of one kind that a node knows, by name.
 ///
 /// Nodes that have exchanged their tables have equal tables and equal hashes.
-package struct RecordTable<Record: GossipedRecord>: Equatable, Sendable {
+public struct RecordTable<Record: GossipedRecord>: Equatable, Sendable {
     /// The first byte of the document, which is part of the disk format.
     private enum DocumentVersion: UInt8 {
         case records = 1
@@ -13,23 +13,23 @@ package struct RecordTable<Record: GossipedRecord>: Equatable, Sendable {
     }
 
     /// The records with their origins.
-    package private(set) var contents = RecordBatch<Record>(permanent: [])
+    public private(set) var contents = RecordBatch<Record>(permanent: [])
     /// The stable hash of the contents. It is equal on nodes that have the same contents.
-    package private(set) var hash: UInt64
+    public private(set) var hash: UInt64
 
     /// Creates an empty table.
-    package init() { self.hash = StableHash.xxh3(Self.document(of: RecordBatch(permanent: []))) }
+    public init() { self.hash = StableHash.xxh3(Self.document(of: RecordBatch(permanent: []))) }
 
     /// The records, sorted by name, at most `Record.countMax`.
-    package var records: [Record] { self.contents.records }
+    public var records: [Record] { self.contents.records }
 
-    package subscript(_ name: Record.Name) -> Record? { self.contents.index(of: name).map { self.records[$0] } }
+    public subscript(_ name: Record.Name) -> Record? { self.contents.index(of: name).map { self.records[$0] } }
 
     /// Merges permanent records that are sorted by name, and returns whether the table changed.
-    package mutating func merge(sorted news: [Record]) -> Bool { self.merge(RecordBatch(permanent: news)) }
+    public mutating func merge(sorted news: [Record]) -> Bool { self.merge(RecordBatch(permanent: news)) }
 
     /// Merges a batch, and returns whether the table changed.
-    package mutating func merge(_ news: RecordBatch<Record>) -> Bool {
+    public mutating func merge(_ news: RecordBatch<Record>) -> Bool {
         let merged = self.contents.merged(with: news)
         guard merged != self.contents else { return false }
         self.contents = merged
@@ -40,7 +40,7 @@ package struct RecordTable<Record: GossipedRecord>: Equatable, Sendable {
     // MARK: - On disk
 
     /// The table's encoding on disk: a version byte, followed by the records and by their origins if there are any.
-    package var document: ByteBuffer { Self.document(of: self.contents) }
+    public var document: ByteBuffer { Self.document(of: self.contents) }
 
     private static func document(of contents: RecordBatch<Record>) -> ByteBuffer {
         var buffer = ByteWriter()
@@ -59,7 +59,7 @@ package struct RecordTable<Record: GossipedRecord>: Equatable, Sendable {
     }
 
     /// Decodes a stored table. The table is empty if `document` is nil.
-    package init(document: ByteBuffer?) throws(DecodeError) {
+    public init(document: ByteBuffer?) throws(DecodeError) {
         self.init()
         guard let document else { return }
         var rest = ByteReader(document)

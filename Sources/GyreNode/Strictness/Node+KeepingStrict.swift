@@ -1,14 +1,14 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import GyreMessages
+public import GyreMessages
 import GyreRing
-package import NIOCore
+public import NIOCore
 
 /// Keeps buckets that contain large collections strict, because such collections are read-only in other buckets
 /// (docs/internals/collections.md#large-collections).
 extension Node {
     /// The buckets that would be less strict after `request`. It must be refused if one of them has a large collection.
-    package mutating func bucketsWeakened(by request: AdminRequest) -> [ByteBuffer] {
+    public mutating func bucketsWeakened(by request: AdminRequest) -> [ByteBuffer] {
         switch request {
         case .bucketSet(let name, let changes):
             // An invalid change is rejected elsewhere, with a more specific error.
@@ -36,7 +36,7 @@ extension Node {
     }
 
     /// The error for a request that would weaken the bucket of the large collection `name`.
-    package static func refusal(of request: AdminRequest, toWeakenBucketOf name: ObjectName) -> Failure {
+    public static func refusal(of request: AdminRequest, toWeakenBucketOf name: ObjectName) -> Failure {
         let reason = "bucket \(name.bucket.excerpt) must remain strict, because \(Self.explanation(ofLarge: name))"
         guard case .ring(.replicas(let count)) = request else { return .badRequest(reason) }
         return .badRequest(
@@ -52,7 +52,7 @@ extension Node {
     }
 
     /// The number of this node's large collections in each state, for the status report.
-    package mutating func largeCollectionStates() -> [LargeCollectionState: Int] {
+    public mutating func largeCollectionStates() -> [LargeCollectionState: Int] {
         var counts: [LargeCollectionState: Int] = [:]
         for key in self.storedLargeCollections() {
             if let state = self.largeCollectionState(in: key.name.bucket) { counts[state, default: 0] += 1 }

@@ -1,17 +1,17 @@
 import GyreBase
-package import GyreMessages
+public import GyreMessages
 import GyreRing
 import NIOCore
 
 /// Status reporting for strict keys.
 extension Node {
     /// The effective `sloppy` property of a bucket, and the state of its strict guarantee.
-    package mutating func strictness(of bucket: BucketName) -> BucketStrictness {
+    public mutating func strictness(of bucket: BucketName) -> BucketStrictness {
         BucketStrictness(isSloppy: self.allowsFallbacks(in: bucket.bytes), guarantee: self.guarantee(of: bucket))
     }
 
     /// The summary for the status report.
-    package mutating func strictnessFigures() -> StrictnessFigures {
+    public mutating func strictnessFigures() -> StrictnessFigures {
         var figures = StrictnessFigures()
         figures.isRedisStrict = self.isRedisStrict
         for bucket in self.lastWriteWinsBuckets {
@@ -30,7 +30,7 @@ extension Node {
     }
 
     /// This node's progress in the repair that makes buckets strict (`Switchover`); nil unless it is running.
-    package var switchRepairCounts: RepairCounts? {
+    public var switchRepairCounts: RepairCounts? {
         guard let repair = self.strictness.switchover.round?.repair else { return nil }
         return self.repairs.counts(of: repair)
     }

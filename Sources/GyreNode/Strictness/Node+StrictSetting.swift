@@ -8,7 +8,7 @@ import NIOCore
 /// (docs/internals/strict-keys.md#strict-buckets).
 extension Node {
     /// Whether Redis databases default to `sloppy=off`.
-    package var isRedisStrict: Bool { self.strictness.isRedisStrict }
+    public var isRedisStrict: Bool { self.strictness.isRedisStrict }
 
     /// Whether this node may write strictness records. It must be a member of a cluster that has an ID.
     var storesStrictness: Bool {

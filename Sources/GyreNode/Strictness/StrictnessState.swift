@@ -1,14 +1,14 @@
-package import GyreBase
+public import GyreBase
 import GyreMessages
 import NIOCore
 
 /// The stored strictness records cannot be decoded, although their checksum is valid.
-package struct StrictnessDocumentError: Error, Equatable, Sendable, CustomStringConvertible {
+public struct StrictnessDocumentError: Error, Equatable, Sendable, CustomStringConvertible {
     /// What is wrong with the bytes.
-    package let reason: DecodeError
+    public let reason: DecodeError
 
     /// The error message for the operator.
-    package var description: String {
+    public var description: String {
         "cannot read the stored strict-redis setting (\(self.reason)); "
             + "either a newer version of Gyre wrote it or this is a bug"
     }

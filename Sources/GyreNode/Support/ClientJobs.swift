@@ -1,23 +1,23 @@
-package import GyreBase
-package import GyreCausality
+public import GyreBase
+public import GyreCausality
 import GyreMessages
-package import NIOCore
+public import NIOCore
 
 /// The progress of clears and backups on this node. Each is a series of independent client requests, between which the
 /// node needs no state. The progress is only shown to operators, and no decision depends on it.
-package struct ClientJobs: Sendable {
+public struct ClientJobs: Sendable {
     /// The pages of one clear that this node has processed.
-    package struct Clear: Sendable {
+    public struct Clear: Sendable {
         /// The date, bucket and prefix together identify the clear.
-        package let date: HybridTime
-        package let bucket: ByteBuffer
-        package let prefix: ByteBuffer
+        public let date: HybridTime
+        public let bucket: ByteBuffer
+        public let prefix: ByteBuffer
         /// When the first page began. `last` is when a page most recently began or ended.
-        package let began: Instant
-        package fileprivate(set) var last: Instant
-        package fileprivate(set) var deleted: UInt64 = 0
+        public let began: Instant
+        public fileprivate(set) var last: Instant
+        public fileprivate(set) var deleted: UInt64 = 0
         /// How much of the token range the clear has covered so far, in `ListPosition`s.
-        package fileprivate(set) var positions: UInt64 = 0
+        public fileprivate(set) var positions: UInt64 = 0
 
         func has(_ request: ClearRequest) -> Bool {
             self.date == request.moment.date && self.bucket == request.bucket && self.prefix == request.prefix
@@ -25,14 +25,14 @@ package struct ClientJobs: Sendable {
     }
 
     /// A job that has made no request for this long is considered finished or abandoned.
-    package static let pauseMost = TimeSpan.seconds(3)
+    public static let pauseMost = TimeSpan.seconds(3)
     /// The maximum number of clears that are remembered. The least recently active one is evicted.
     private static let clearsMax = 128
 
     /// The clears, with the most recently active one last.
-    package private(set) var clears: [Clear] = []
+    public private(set) var clears: [Clear] = []
     /// The times of the first and the latest read in the current run of backup reads.
-    package private(set) var backupReads: (began: Instant, last: Instant)?
+    public private(set) var backupReads: (began: Instant, last: Instant)?
 
     /// Records that a page has begun, or has ended with the result `page`.
     mutating func note(_ request: ClearRequest, _ page: ClearedKeys? = nil, at now: Instant) {

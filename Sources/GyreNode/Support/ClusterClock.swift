@@ -1,6 +1,6 @@
-package import GyreBase
-package import GyreCausality
-package import GyreMessages
+public import GyreBase
+public import GyreCausality
+public import GyreMessages
 
 /// The cluster time, which does not depend on any single machine's clock.
 ///
@@ -11,9 +11,9 @@ package import GyreMessages
 ///
 /// The voters are the members of the ring. The time is confirmed only if a majority of their clocks agree with it
 /// (`Agreement`).
-package struct ClusterClock: Sendable {
+public struct ClusterClock: Sendable {
     /// How far the cluster's time can be trusted.
-    package enum Agreement: Hashable, Sendable {
+    public enum Agreement: Hashable, Sendable {
         /// The median of all voters' clocks is known to within `tolerance`, whatever the unknown clocks show.
         case confirmed
         /// Too few clocks are known, but those of connected nodes agree.
@@ -23,7 +23,7 @@ package struct ClusterClock: Sendable {
     }
 
     /// How long a report took to arrive. A delayed report looks like a clock that is behind.
-    package enum Delay: Hashable, Sendable {
+    public enum Delay: Hashable, Sendable {
         /// The report answers a probe or a handshake that was sent this long ago.
         case atMost(TimeSpan)
         /// The report was not requested.
@@ -47,19 +47,19 @@ package struct ClusterClock: Sendable {
     }
 
     /// The offset of one node's clock from the cluster time.
-    package struct Difference: Hashable, Sendable {
-        package let node: NodeID
+    public struct Difference: Hashable, Sendable {
+        public let node: NodeID
         /// Positive if the clock is ahead, negative if it is behind, and nil if it agrees again.
-        package let milliseconds: Int64?
+        public let milliseconds: Int64?
 
-        package init(node: NodeID, milliseconds: Int64?) {
+        public init(node: NodeID, milliseconds: Int64?) {
             self.node = node
             self.milliseconds = milliseconds
         }
     }
 
     /// A clock that is off by more than this many milliseconds is reported to the operator.
-    package static let differenceMax: Int64 = 1_000
+    public static let differenceMax: Int64 = 1_000
     /// A jump of at least this many milliseconds means that the local clock was set. Reading a clock can by itself
     /// cause an apparent jump of one millisecond.
     private static let jumpLeast: Int64 = 20
@@ -68,10 +68,10 @@ package struct ClusterClock: Sendable {
 
     /// Clocks that are at most this far apart agree, in milliseconds. It is twice the interval between reports, so that
     /// a node which was paused does not mistake a report that waited in its socket for a wrong clock.
-    package static let tolerance: Int64 = 10_000
+    public static let tolerance: Int64 = 10_000
 
     /// Whether a majority of the voters confirms the time.
-    package private(set) var agreement = Agreement.unconfirmed
+    public private(set) var agreement = Agreement.unconfirmed
     private var voters: [NodeID] = []
     /// One reading for each known clock. This node's own reading comes first.
     private var readings: [Reading]
@@ -81,10 +81,10 @@ package struct ClusterClock: Sendable {
     private var dating: Int64
     private var hybrid = HybridClock()
     /// Whether the local clock was set since it was last reported to the peers.
-    package private(set) var wasSet = false
+    public private(set) var wasSet = false
 
     /// Starts with only the local clock, which is the cluster time until peers report.
-    package init(of node: NodeID, at now: Now) {
+    public init(of node: NodeID, at now: Now) {
         let origin = Self.origin(of: now.wall, at: now)
         self.readings = [Reading(node: node, origin: origin)]
         self.shared = origin
@@ -104,7 +104,7 @@ package struct ClusterClock: Sendable {
     }
 
     /// Updates the reading of the local clock, and returns `now` with its wall time replaced by the cluster time.
-    package mutating func read(_ now: Now) -> Now {
+    public mutating func read(_ now: Now) -> Now {
         let origin = Self.origin(of: now.wall, at: now)
         if abs(origin - self.readings[0].origin) >= Self.jumpLeast {
             self.readings[0].origin = origin
@@ -115,7 +115,7 @@ package struct ClusterClock: Sendable {
     }
 
     /// Returns `now` with its wall time replaced by the cluster time, without updating any reading.
-    package func corrected(_ now: Now) -> Now {
+    public func corrected(_ now: Now) -> Now {
         let difference = self.shared - self.readings[0].origin
         if difference == 0 { return now }
         let wall = Int64(min(now.wall.milliseconds, HybridTime.millisecondsMax)) + difference
@@ -125,12 +125,12 @@ package struct ClusterClock: Sendable {
     // MARK: - Dates
 
     /// Returns the timestamp for a new version. `now` must be the result of `read`.
-    package mutating func date(at now: Now) -> HybridTime { self.hybrid.tick(at: self.forDates(now)) }
+    public mutating func date(at now: Now) -> HybridTime { self.hybrid.tick(at: self.forDates(now)) }
 
     var latestDate: HybridTime { self.hybrid.last }
 
     /// Advances the hybrid clock, so that all future timestamps are later than `date`.
-    package mutating func observe(_ date: HybridTime, at now: Now) {
+    public mutating func observe(_ date: HybridTime, at now: Now) {
         self.hybrid.observe(date, at: self.forDates(now))
     }
 
@@ -143,19 +143,19 @@ package struct ClusterClock: Sendable {
     // MARK: - Other nodes
 
     /// The contents of a clock report: the local wall time and the latest known timestamp.
-    package func told(at now: Now) -> (wall: WallTime, hybrid: HybridTime) {
+    public func told(at now: Now) -> (wall: WallTime, hybrid: HybridTime) {
         (Self.wall(self.readings[0].origin, at: now), self.hybrid.last)
     }
 
     /// Whether this node's clock was set since the last call. All peers must then be told.
-    package mutating func takeWasSet() -> Bool {
+    public mutating func takeWasSet() -> Bool {
         defer { self.wasSet = false }
         return self.wasSet
     }
 
     /// The readings of other voters, to be passed on to a peer. With `onlyDisconnected`, voters that are connected to
     /// this node are omitted, because they normally report to the peer too.
-    package func readings(onlyDisconnected: Bool, at now: Now) -> [ClockReading] {
+    public func readings(onlyDisconnected: Bool, at now: Now) -> [ClockReading] {
         self.readings.dropFirst()
             .filter { !(onlyDisconnected && $0.isConnected) && self.voters.contains($0.node) }
             .map { reading in
@@ -170,7 +170,7 @@ package struct ClusterClock: Sendable {
     /// Applies a peer's report of its wall clock, the latest date that it knows, and its readings of `others`.
     /// Returns how many milliseconds its clock has moved forward, and whether the peer should be probed.
     @discardableResult
-    package mutating func hear(
+    public mutating func hear(
         of node: NodeID, wall: WallTime, hybrid: HybridTime, others: [ClockReading] = [],
         delay: Delay = .atMost(.zero), at now: Now
     ) -> (jump: Int64, needsProbe: Bool) {
@@ -227,20 +227,20 @@ package struct ClusterClock: Sendable {
     }
 
     /// The connection to a peer was lost. Its reading still counts toward a majority.
-    package mutating func disconnect(_ node: NodeID) {
+    public mutating func disconnect(_ node: NodeID) {
         guard let index = self.readings.firstIndex(where: { $0.node == node }), index > 0 else { return }
         self.readings[index].isConnected = false
         self.settle()
     }
 
     /// Sets the nodes of which a majority has to confirm the time.
-    package mutating func setVoters(_ nodes: [NodeID]) {
+    public mutating func setVoters(_ nodes: [NodeID]) {
         self.voters = nodes
         self.settle()
     }
 
     /// Forgets nodes that do not belong to the cluster any more.
-    package mutating func forget(where isGone: (NodeID) -> Bool) {
+    public mutating func forget(where isGone: (NodeID) -> Bool) {
         let (count, me) = (self.readings.count, self.readings[0].node)
         self.readings.removeAll { $0.node != me && isGone($0.node) }
         if self.readings.count < count { self.settle() }
@@ -275,11 +275,11 @@ package struct ClusterClock: Sendable {
     // MARK: - Operators
 
     /// How many milliseconds the local clock is ahead of the cluster time. It is negative if the clock is behind.
-    package var localDifference: Int64 { self.readings[0].origin - self.dating }
+    public var localDifference: Int64 { self.readings[0].origin - self.dating }
 
     /// Returns the clocks that have begun or ceased to differ from the cluster time by more than a second since the
     /// last call.
-    package mutating func newDifferences() -> [Difference] {
+    public mutating func newDifferences() -> [Difference] {
         var news: [Difference] = []
         for index in self.readings.indices {
             let ahead = self.readings[index].origin - self.dating

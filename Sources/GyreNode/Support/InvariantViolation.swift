@@ -1,11 +1,11 @@
 /// A violated invariant of a node's state. It always indicates a bug in the node.
-package struct InvariantViolation: Error, Equatable, CustomStringConvertible {
+public struct InvariantViolation: Error, Equatable, CustomStringConvertible {
     /// The checks run after every simulated step, so they examine individual keys only while there are at most this
     /// many.
     static let scanMax = 64
 
     /// What is wrong.
-    package let description: String
+    public let description: String
 }
 
 /// Throws unless `condition` holds.

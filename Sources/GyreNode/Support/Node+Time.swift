@@ -1,7 +1,7 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
 import GyreMessages
-package import NIOCore
+public import NIOCore
 
 /// Decides what a node may do with the cluster time, depending on how many clocks confirm it
 /// (docs/internals/causality.md).
@@ -13,10 +13,10 @@ extension Node {
     static let clockLearningPeriod = TimeSpan.seconds(1)
 
     /// Converts the local time `now` to cluster time.
-    package mutating func clusterTime(at now: Now) -> WallTime { self.clocks.cluster.corrected(now).wall }
+    public mutating func clusterTime(at now: Now) -> WallTime { self.clocks.cluster.corrected(now).wall }
 
     /// The time up to which expired data may be removed from disk, given the local time `now`.
-    package mutating func removalTime(at now: Now) -> WallTime {
+    public mutating func removalTime(at now: Now) -> WallTime {
         self.removalTime(inCluster: self.clocks.cluster.corrected(now))
     }
 
@@ -33,7 +33,7 @@ extension Node {
     }
 
     /// Whether requests that depend on the time are refused.
-    package var isTimeDisputed: Bool {
+    public var isTimeDisputed: Bool {
         if case .disputed = self.clocks.cluster.agreement { true } else { false }
     }
 
@@ -53,7 +53,7 @@ extension Node {
     }
 
     /// The default TTL of a bucket, in milliseconds.
-    package mutating func defaultTTL(in bucket: ByteBuffer) -> UInt64? {
+    public mutating func defaultTTL(in bucket: ByteBuffer) -> UInt64? {
         self.buckets.table.properties(of: bucket)?.timeToLiveMilliseconds
     }
 

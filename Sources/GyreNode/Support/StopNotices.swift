@@ -30,7 +30,7 @@ struct StopNotices {
 
 extension Node {
     /// Whether this stopping node would fail a forwarded request by exiting now.
-    package var isAwaitedByPeers: Bool { !self.unconfirmedPeers.isEmpty }
+    public var isAwaitedByPeers: Bool { !self.unconfirmedPeers.isEmpty }
 
     private var unconfirmedPeers: [NodeID] {
         // Peers send no requests to a removed node.

@@ -5,9 +5,9 @@ import GyreStorage
 import NIOCore
 
 /// The stored state of the open transactions cannot be read.
-package struct TransactionRecordError: Error, CustomStringConvertible {
+public struct TransactionRecordError: Error, CustomStringConvertible {
     /// The error message for the operator.
-    package var description: String {
+    public var description: String {
         "the store's record of open transactions is corrupt; move the data directory away and start the node with "
             + "an empty one, so that it is rebuilt from the other nodes"
     }

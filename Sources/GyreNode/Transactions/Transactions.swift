@@ -1,4 +1,4 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
 import GyreMembership
 import GyreMessages
@@ -13,7 +13,7 @@ extension Node {
 
     /// Whether a transaction on these keys either commits atomically or is refused. If not, the caller must write the
     /// keys one by one.
-    package mutating func commitsAtomically(_ names: [ObjectName]) -> Bool {
+    public mutating func commitsAtomically(_ names: [ObjectName]) -> Bool {
         if self.otherRing == nil, self.ring.members.allSatisfy({ self.isReachable($0.node) }) { return true }
         if names.contains(where: { self.usesBallots(in: $0.bucket) }) { return true }
         var hasMajorities = true
@@ -36,10 +36,10 @@ extension Node {
     }
 
     /// When this node last took part in choosing the cutoff time of a flush.
-    package var lastFlush: Instant? { self.transactions.flushedAt }
+    public var lastFlush: Instant? { self.transactions.flushedAt }
 
     /// When a transaction with many keys on this node was last seen in progress.
-    package var lastLargeTransaction: Instant? { self.transactions.largeSeenAt }
+    public var lastLargeTransaction: Instant? { self.transactions.largeSeenAt }
 
     // MARK: - Inputs
 

@@ -1,21 +1,21 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
 import GyreMessages
-package import GyreStorage
+public import GyreStorage
 import NIOCore
 
 /// The totals of a group of records.
-package struct Usage: Hashable, Sendable {
+public struct Usage: Hashable, Sendable {
     /// The number of keys that a read would find, and the number of those that have a TTL.
-    package var (keys, expiring) = (0, 0)
+    public var (keys, expiring) = (0, 0)
     /// The size of the names and records. Expired records count until they are collected.
-    package var bytes = 0
+    public var bytes = 0
     /// The sum of the tokens of the counted keys, which serves as a checksum of the set of keys.
-    package var mark: UInt64 = 0
+    public var mark: UInt64 = 0
 
-    package init() {}
+    public init() {}
 
-    package mutating func add(_ other: Usage) {
+    public mutating func add(_ other: Usage) {
         (self.keys, self.expiring) = (self.keys + other.keys, self.expiring + other.expiring)
         (self.bytes, self.mark) = (self.bytes + other.bytes, self.mark &+ other.mark)
     }
@@ -29,11 +29,11 @@ package struct Usage: Hashable, Sendable {
 }
 
 /// One of the largest keys.
-package struct LargeKey: Sendable {
+public struct LargeKey: Sendable {
     /// The key's name, copied so that it does not retain a larger buffer.
-    package let name: ObjectName
+    public let name: ObjectName
     /// Its size and type.
-    package let footprint: Footprint
+    public let footprint: Footprint
 }
 
 /// The totals of one partition for each bucket, and the partition's largest keys.

@@ -3,18 +3,18 @@ import GyreCausality
 import GyreMerkle
 import GyreRing
 import GyreStorage
-package import NIOCore
+public import NIOCore
 
 /// The totals of the partitions that a node owns.
-package struct NodeUsage: Sendable {
+public struct NodeUsage: Sendable {
     /// The totals by bucket. The empty name covers all buckets that have no row of their own.
-    package var buckets: [ByteBuffer: Usage] = [:]
+    public var buckets: [ByteBuffer: Usage] = [:]
     /// For each included partition, the sum of the tokens of its keys.
-    package var marks: [Int: UInt64] = [:]
+    public var marks: [Int: UInt64] = [:]
     /// The number of owned partitions that are omitted because they have not been counted yet.
-    package var uncounted = 0
+    public var uncounted = 0
     /// The number of keys in `buckets` that are pages of restore notes.
-    package var restoreNotes = 0
+    public var restoreNotes = 0
 }
 
 /// The key statistics that the shell reports to operators.
@@ -23,7 +23,7 @@ extension Node {
     private static let lagMost: UInt64 = 2_000
 
     /// Sums the usage of the owned partitions that `isWanted` selects.
-    package mutating func sumUsage(where isWanted: (Int) -> Bool = { _ in true }) -> NodeUsage {
+    public mutating func sumUsage(where isWanted: (Int) -> Bool = { _ in true }) -> NodeUsage {
         var found = NodeUsage()
         let isBehind =
             self.usage.table.soonest < self.now.wall.milliseconds - min(self.now.wall.milliseconds, Self.lagMost)
@@ -43,7 +43,7 @@ extension Node {
 
     /// The largest keys in the owned partitions, in descending order. If a partition's list of largest keys may be
     /// incomplete, `isComplete` is false, and a rescan of that partition may be scheduled.
-    package mutating func largestKeys(_ count: Int) -> (keys: [LargeKey], isComplete: Bool) {
+    public mutating func largestKeys(_ count: Int) -> (keys: [LargeKey], isComplete: Bool) {
         let owned = (0..<self.options.partitionCount).filter { self.owns($0) }
         var keys = self.largeKeys(in: owned, bytesLeast: 0)
         keys.sort { ($1.footprint.bytes, $0.name) < ($0.footprint.bytes, $1.name) }
@@ -63,7 +63,7 @@ extension Node {
     }
 
     /// The collections of at least `bytesLeast` bytes of which this node is the first reachable owner.
-    package mutating func largeCollections(bytesLeast: Int) -> [LargeKey] {
+    public mutating func largeCollections(bytesLeast: Int) -> [LargeKey] {
         let own = (0..<self.options.partitionCount).filter { partition in
             self.usage.table.partitions[partition]?.largest.first.map { $0.footprint.bytes >= bytesLeast } ?? false
                 && self.ring.owners(of: PartitionID(index: partition)).first { self.isReachable($0) } == self.me
@@ -72,7 +72,7 @@ extension Node {
     }
 
     /// The large collections in the owned partitions that have been counted.
-    package mutating func storedLargeCollections() -> [LargeKey] {
+    public mutating func storedLargeCollections() -> [LargeKey] {
         let partitions = (0..<self.options.partitionCount).filter { partition in
             self.usage.table.partitions[partition]?.hasLargeCollection ?? false && self.owns(partition)
         }

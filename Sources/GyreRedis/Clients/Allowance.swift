@@ -1,15 +1,15 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import GyreMessages
-package import NIOCore
+public import GyreMessages
+public import NIOCore
 
 /// An immutable snapshot of what a requester may do over any protocol: its grants, narrowed by its rules
 /// (docs/internals/access.md).
-package final class Allowance: Rights {
+public final class Allowance: Rights {
     /// The requester that has these rights.
-    package let holder: Requester
+    public let holder: Requester
     /// The grants and rules of a user. Empty for other requesters.
-    package let rights: UserRights
+    public let rights: UserRights
     private let keys: [(pattern: GlobPattern, permissions: Permissions)]?
     private let channels: [GlobPattern]?
     private let commands: CommandRules
@@ -20,10 +20,10 @@ package final class Allowance: Rights {
     private let onDatabases: Permissions
     private let maySubscribe: Bool
     /// Whether any rule restricts the grants.
-    package let hasRules: Bool
+    public let hasRules: Bool
 
     /// Compiles the rules.
-    package init(_ holder: Requester, _ rights: UserRights = .removed) {
+    public init(_ holder: Requester, _ rights: UserRights = .removed) {
         (self.holder, self.rights) = (holder, rights)
         let keys = rights.rules.keys?.compactMap { key in
             (try? GlobPattern(key.pattern)).map { (pattern: $0, permissions: key.permissions) }
@@ -40,7 +40,7 @@ package final class Allowance: Rights {
         self.maySubscribe = self.onDatabases.contains(.read) || self.hasDatabase && self.commands.singlesOutSubscribing
     }
 
-    package var isAdmin: Bool { self.lack(of: .everywhere(.admin)) == nil }
+    public var isAdmin: Bool { self.lack(of: .everywhere(.admin)) == nil }
 
     /// Returns why the grants do not cover `need`, or nil if they do.
     private func lack(of need: AccessNeed) -> String? {
@@ -68,7 +68,7 @@ package final class Allowance: Rights {
     }
 
     /// Returns the permissions on a bucket that need no further checks for a user without ACL rules.
-    package func plainPermissions(on bucket: ByteBuffer) -> Permissions {
+    public func plainPermissions(on bucket: ByteBuffer) -> Permissions {
         Self.storesCode(bucket) ? [] : self.rights.permissions(on: bucket)
     }
 
@@ -111,19 +111,19 @@ package final class Allowance: Rights {
         return missing.isEmpty
     }
 
-    package func sees(_ name: ObjectName) -> Bool { !self.visible([name.key], in: name.bucket).isEmpty }
+    public func sees(_ name: ObjectName) -> Bool { !self.visible([name.key], in: name.bucket).isEmpty }
 
-    package func mayRead(_ name: ObjectName) -> Bool {
+    public func mayRead(_ name: ObjectName) -> Bool {
         self.lack(of: .bucket(.read, name.bucket)) == nil
             && self.objection(to: .read, on: name.key, in: name.bucket) == nil
     }
 
-    package func seesAll(of bucket: ByteBuffer) -> Bool {
+    public func seesAll(of bucket: ByteBuffer) -> Bool {
         self.lack(of: .bucket(.list, bucket)) == nil && self.objection(to: .read, on: nil, in: bucket) == nil
     }
 
     /// Returns the keys among `keys` that a listing may show.
-    package func visible(_ keys: [ByteBuffer], in bucket: ByteBuffer) -> [ByteBuffer] {
+    public func visible(_ keys: [ByteBuffer], in bucket: ByteBuffer) -> [ByteBuffer] {
         guard self.lack(of: .bucket(.list, bucket)) == nil else { return [] }
         guard self.objection(to: .read, on: nil, in: bucket) != nil else { return keys }
         guard Self.isDatabase(bucket) else { return keys.filter { !Self.concernsAllKeys(.read, on: $0, in: bucket) } }
@@ -137,7 +137,7 @@ package final class Allowance: Rights {
     ///
     /// A request on a Redis database is checked like the equivalent Redis command, so that no rule can be evaded
     /// through another protocol.
-    package func objection(to need: AccessNeed, key: ByteBuffer? = nil, isDelete: Bool = false) -> String? {
+    public func objection(to need: AccessNeed, key: ByteBuffer? = nil, isDelete: Bool = false) -> String? {
         if let reason = self.lack(of: need) { return reason }
         guard self.hasRules else { return nil }
         if case .everywhere(let permissions) = need, permissions.contains(.read) {
@@ -163,7 +163,7 @@ package final class Allowance: Rights {
     // MARK: - Redis
 
     /// Returns why a command is refused and the bucket concerned, or nil if the command is allowed.
-    package func objection(
+    public func objection(
         to command: Command, _ arguments: Arguments, in database: ByteBuffer
     ) -> (reason: String, bucket: ByteBuffer?)? {
         let needs = command.needs(arguments, database: database)
@@ -201,12 +201,12 @@ package final class Allowance: Rights {
         return nil
     }
 
-    package func refusal(of command: Command, _ arguments: Arguments, in database: ByteBuffer) -> Reply? {
+    public func refusal(of command: Command, _ arguments: Arguments, in database: ByteBuffer) -> Reply? {
         self.objection(to: command, arguments, in: database).map { self.refusal($0.reason) }
     }
 
     /// Returns the Redis error reply for a refusal.
-    package func refusal(_ reason: String) -> Reply {
+    public func refusal(_ reason: String) -> Reply {
         .error(self.holder == .unknown ? "NOAUTH Authentication required." : "NOPERM \(reason)")
     }
 
@@ -250,7 +250,7 @@ package final class Allowance: Rights {
 
     private func allows(channel: ByteBuffer) -> Bool { self.channels?.contains { $0.matches(channel) } ?? true }
 
-    package func hears(_ message: ByteBuffer, on channel: ByteBuffer) -> Bool {
+    public func hears(_ message: ByteBuffer, on channel: ByteBuffer) -> Bool {
         self.hears(Optional(message), on: channel)
     }
 
@@ -279,7 +279,7 @@ extension Command {
 
 extension AccessNeed {
     /// The bucket concerned, if any.
-    package var bucket: ByteBuffer? { if case .bucket(_, let bucket) = self { bucket } else { nil } }
+    public var bucket: ByteBuffer? { if case .bucket(_, let bucket) = self { bucket } else { nil } }
 }
 
 extension UserRights {

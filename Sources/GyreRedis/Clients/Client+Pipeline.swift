@@ -8,7 +8,7 @@ extension Client {
     // MARK: - Entering
 
     /// Replies to a command that needs no request to the node.
-    package func reply(_ reply: Reply) {
+    public func reply(_ reply: Reply) {
         self.countImmediateCall(reply)
         guard !self.pipeline.isEmpty else {
             if !self.state.isSilent { self.connection?.write(reply, self.state.version) }
@@ -34,7 +34,7 @@ extension Client {
 
     /// Reserves a position for a later reply, and returns the closure that delivers it. If `pausesClient` is set, no
     /// further command runs until then.
-    package func replyLater(version: ProtocolVersion? = nil, pausesClient: Bool = false) -> (Reply) -> Void {
+    public func replyLater(version: ProtocolVersion? = nil, pausesClient: Bool = false) -> (Reply) -> Void {
         let command = PendingCommand(.none, .other, bytes: 0, version: version, of: self)
         command.row = self.uncounted.take()
         if self.service.slowLog.recordsCommands, command.row != nil { command.slowLogCandidate = self.dispatched }
@@ -130,7 +130,7 @@ extension Client {
     }
 
     /// Called when the connection has run all received commands, or may not run any more for now.
-    package func endInput() {
+    public func endInput() {
         self.hasMoreInput = false
         self.releaseDelayedLeader()
     }

@@ -1,6 +1,6 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import GyreData
+public import GyreData
 import GyreMessages
 import NIOCore
 
@@ -8,30 +8,30 @@ import NIOCore
 /// order.
 ///
 /// Commands that arrive together share their requests to other nodes where they can (`Pipeline`).
-package final class Client {
+public final class Client {
     let service: RedisService
     /// Nil once the client has disconnected.
     private(set) var connection: (any Connection)?
     /// The settings of the connection.
-    package var state: ClientState
+    public var state: ClientState
     /// The authenticated user.
-    package var user = User()
+    public var user = User()
     var pipeline = Pipeline()
     /// The memory used by the client's requests.
-    package let requests: Account
+    public let requests: Account
     /// The memory for the commands that wait for `EXEC`, and for watched keys.
     private var queued: Reservation
     /// Cancels the timer that expires a large open transaction.
     private var cancelExpiry: (() -> Void)?
     /// The size of the finished replies that wait for an earlier reply.
-    package internal(set) var bufferedBytes = 0 {
+    public internal(set) var bufferedBytes = 0 {
         didSet { self.bufferedReservation.bytes = self.bufferedBytes > Reservation.freeBytes ? self.bufferedBytes : 0 }
     }
     private var bufferedReservation: Reservation
     /// The size of the replies buffered in the connection that count against the memory limit.
-    package var unreadBytes = 0
+    public var unreadBytes = 0
     /// The number of values expected in the pending replies.
-    package internal(set) var expectedValues = 0 {
+    public internal(set) var expectedValues = 0 {
         didSet {
             if self.expectedValues != oldValue {
                 self.service.host.expect(values: self.expectedValues, inPlaceOf: oldValue)
@@ -39,11 +39,11 @@ package final class Client {
         }
     }
     /// Estimates the size of the expected values.
-    package var pace = AnswerPace()
+    public var pace = AnswerPace()
     /// Whether a command is in progress during which no further command may run.
-    package internal(set) var isPaused = false
+    public internal(set) var isPaused = false
     /// The latest command and its arrival time.
-    package private(set) var last: (command: Command?, at: Instant)
+    public private(set) var last: (command: Command?, at: Instant)
     /// The subcommand of the latest command, if that command has subcommands.
     private var subcommand: String?
     /// The command that is being dispatched.
@@ -53,11 +53,11 @@ package final class Client {
     /// Whether the dispatched command belongs to an `EXEC`, so that it must not block.
     var isInExec = false
     /// Whether the connection has more input, and will call `endInput` once it has run the commands in it.
-    package var hasMoreInput = false
+    public var hasMoreInput = false
     /// The first command of a pipeline, while it waits for the commands that may join its group.
     var delayedLeader: PendingCommand?
     /// The number of unfinished commands that run even if the client disconnects.
-    package internal(set) var outliving = 0 { didSet { self.service.outliving += self.outliving - oldValue } }
+    public internal(set) var outliving = 0 { didSet { self.service.outliving += self.outliving - oldValue } }
     /// The state of a blocking command such as `BLPOP`.
     var blocked: BlockedClient?
     /// Whether the client has closed its side of the connection.
@@ -69,7 +69,7 @@ package final class Client {
     var written = ConnectionWrites()
 
     /// `number` is the serial number of the connection on this node.
-    package init(number: UInt64, of service: RedisService, over connection: any Connection) {
+    public init(number: UInt64, of service: RedisService, over connection: any Connection) {
         (self.service, self.connection, self.last) = (service, connection, (nil, service.host.instant))
         self.state = ClientState(number: number, client: service.clientNumber, cluster: service.clusterMode.newSession)
         self.requests = Account(most: .max, of: service.requests)
@@ -82,16 +82,16 @@ package final class Client {
     /// The blocks of the `SlotMap` that the client's listings cover, or nil for all.
     var listedBlocks: Set<Int>? { self.service.clusterMode.redirection(for: self)?.listedBlocks }
     /// The number of replies that have not been sent yet.
-    package var pendingCount: Int { self.pipeline.count }
-    package var isBlocked: Bool { self.blocked != nil }
+    public var pendingCount: Int { self.pipeline.count }
+    public var isBlocked: Bool { self.blocked != nil }
     /// The latest command, as `CLIENT LIST` shows it.
-    package var lastCommandName: String {
+    public var lastCommandName: String {
         guard let command = self.last.command else { return "NULL" }
         return command.name + (command.flags.contains(.container) ? self.subcommand.map { "|" + $0 } ?? "" : "")
     }
     /// Whether the connection may answer a `GET` without going through this object. That requires an empty pipeline and
     /// no mode that affects the command.
-    package var isIdle: Bool {
+    public var isIdle: Bool {
         self.pipeline.isEmpty && self.state.queue == nil && self.state.watch == nil && !self.state.isSilent
             && !self.isSubscribed && self.service.monitors.isEmpty && self.tracker == nil
             && self.service.slowLog.thresholdMicroseconds != 0
@@ -101,14 +101,14 @@ package final class Client {
     // MARK: - Commands
 
     /// Records the arrival of a command, which is nil if it is unknown. A call to `run` or a refusal follows.
-    package func begin(_ command: Command?, at now: Instant) {
+    public func begin(_ command: Command?, at now: Instant) {
         self.state.beginCommand()
         if self.tracker != nil { self.expireCachingChoice() }
         self.last = (command, now)
     }
 
     /// Runs the command, or queues it for `EXEC`.
-    package func run(_ command: Command?, _ arguments: Arguments) {
+    public func run(_ command: Command?, _ arguments: Arguments) {
         do {
             if let reply = self.replyAsSubscriber(command, arguments) {
                 self.countSubscriberCall(command, reply)
@@ -138,7 +138,7 @@ package final class Client {
     }
 
     /// Refuses the command, and marks an open transaction as failed.
-    package func refuse(_ reply: Reply) {
+    public func refuse(_ reply: Reply) {
         // If `uncounted` is set, a handler has thrown the error, and `reply` counts it as a failed call.
         if self.uncounted == nil { self.statistics.countRejection(self.last.command?.row, reply) }
         self.state.queue?.isBroken = true
@@ -148,7 +148,7 @@ package final class Client {
 
     /// Whether a command with `count` arguments of `bytes` in total must be refused for lack of memory before it is
     /// processed.
-    package func lacksRoom(for command: Command?, count: Int, bytes: Int) -> Bool {
+    public func lacksRoom(for command: Command?, count: Int, bytes: Int) -> Bool {
         guard !self.service.requests.admits(bytes + (count + 1) * Reservation.itemBytes, after: self.queued.bytes)
         else { return false }
         return count >= 1_024 || command === Transactions.watch
@@ -156,7 +156,7 @@ package final class Client {
     }
 
     /// Refuses the command with `-OVERLOADED`. Overload causes many refusals, so each must be as cheap as possible.
-    package func shed(_ command: Command?) {
+    public func shed(_ command: Command?) {
         self.statistics.countOverload(command?.row)
         if command === Transactions.watch, self.state.queue == nil { self.watch.isBroken = true }
         self.state.queue?.isBroken = true
@@ -324,19 +324,19 @@ package final class Client {
 
     /// Handles the end of the client's input. A half-closed connection cannot be distinguished from a killed client, so
     /// a blocking command stops waiting.
-    package func leave() {
+    public func leave() {
         self.hasLeft = true
         self.blocked?.leave()
     }
 
     /// Makes a blocked client check its keys one last time, because the node is stopping.
-    package func hurry() { self.blocked?.hurry() }
+    public func hurry() { self.blocked?.hurry() }
 
     /// Ends the wait of a blocked client.
-    package func unblock(with reply: Reply) { self.blocked?.dismiss(with: reply) }
+    public func unblock(with reply: Reply) { self.blocked?.dismiss(with: reply) }
 
     /// Handles a closed connection. Commands that have started run to completion, and so does an `EXEC`.
-    package func disconnect() {
+    public func disconnect() {
         self.unsubscribeFromAll()
         self.endTracking()
         self.service.clients[self.state.number] = nil
@@ -348,7 +348,7 @@ package final class Client {
     }
 
     /// Discards the commands whose replies have not been sent.
-    package func dropPending() {
+    public func dropPending() {
         self.pipeline.removeAll()
         self.delayedLeader = nil
         (self.expectedValues, self.bufferedBytes, self.outliving) = (0, 0, 0)

@@ -1,32 +1,32 @@
 import GyreBase
 import GyreData
 import GyreMessages
-package import NIOCore
+public import NIOCore
 
 /// The settings of one client connection.
-package struct ClientState {
+public struct ClientState {
     private enum Replies { case on, off, skip }
 
     /// The version reported to clients: the Redis version with which the commands are compatible.
-    package static let redisVersion = "7.4.0"
+    public static let redisVersion = "7.4.0"
     /// The role that Redis reports for a server that accepts writes, as every node does.
-    package static let role = "role:master"
+    public static let role = "role:master"
 
     /// The serial number of the connection, which `CLIENT ID` returns.
-    package let number: UInt64
-    package var version = ProtocolVersion.two
+    public let number: UInt64
+    public var version = ProtocolVersion.two
     /// The name set with `CLIENT SETNAME`.
-    package var name = ByteBuffer()
+    public var name = ByteBuffer()
     /// The values set with `CLIENT SETINFO`. `RESET` keeps them.
-    package internal(set) var library = (name: "", version: "")
+    public internal(set) var library = (name: "", version: "")
     /// The selected database, from 0 to 15.
-    package private(set) var database = 0
+    public private(set) var database = 0
     /// The bucket of the database.
-    package private(set) var bucket = Database.buckets[0]
+    public private(set) var bucket = Database.buckets[0]
     /// Whether the reply to the current command is suppressed.
-    package internal(set) var isSilent = false
+    public internal(set) var isSilent = false
     /// The transaction that the client has begun.
-    package var queue: QueuedCommands?
+    public var queue: QueuedCommands?
     /// The watched keys.
     var watch: Watch?
     var cluster: ClusterSession
@@ -43,9 +43,9 @@ package struct ClientState {
     }
 
     /// Whether the client is assumed to send administrative commands to every node.
-    package var isClusterClient: Bool { self.cluster.isOn }
+    public var isClusterClient: Bool { self.cluster.isOn }
 
-    package var watchedKeyCount: Int { self.watch?.names.count ?? 0 }
+    public var watchedKeyCount: Int { self.watch?.names.count ?? 0 }
 
     mutating func select(_ database: Int) { (self.database, self.bucket) = (database, Database.buckets[database]) }
 
@@ -73,7 +73,7 @@ package struct ClientState {
     }
 
     /// Applies the options of `HELLO`, and returns its reply.
-    package mutating func welcome(_ version: ProtocolVersion, _ name: ByteBuffer?) -> Reply {
+    public mutating func welcome(_ version: ProtocolVersion, _ name: ByteBuffer?) -> Reply {
         let role = Self.role.split(separator: ":").map { Reply.text(String($0)) }
         (self.version, self.name) = (version, name ?? self.name)
         return .map([

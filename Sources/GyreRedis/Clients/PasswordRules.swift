@@ -1,11 +1,11 @@
-package import GyreMessages
-package import NIOCore
+public import GyreMessages
+public import NIOCore
 
 /// The modifiers of one `ACL SETUSER` that add and remove passwords, in their order.
 ///
 /// Stored passwords are salted and slow to hash. The caller therefore hashes `added` and verifies `removed` on another
 /// thread, and passes the results to `changes`.
-package struct PasswordRules: Sendable {
+public struct PasswordRules: Sendable {
     private enum Edit {
         case add(ByteBuffer)
         case addHash(StoredSecret)
@@ -35,20 +35,20 @@ package struct PasswordRules: Sendable {
     }
 
     /// The passwords to be added.
-    package var added: [ByteBuffer] {
+    public var added: [ByteBuffer] {
         self.edits.compactMap { if case .add(let password) = $0 { password } else { nil } }
     }
 
     /// The passwords to be removed.
-    package var removed: [ByteBuffer] {
+    public var removed: [ByteBuffer] {
         self.edits.compactMap { if case .remove(let password) = $0 { password } else { nil } }
     }
 
     /// The secrets against which each of `removed` must be verified.
-    package var candidates: [StoredSecret] { self.before + self.removedElsewhere + self.addedHashes }
+    public var candidates: [StoredSecret] { self.before + self.removedElsewhere + self.addedHashes }
 
     /// The user's secrets that can stand for a password in `added`, if that password matches them.
-    package var reusable: [StoredSecret] {
+    public var reusable: [StoredSecret] {
         let removedHashes = self.edits.compactMap { if case .removeHash(let secret) = $0 { secret } else { nil } }
         return self.removesAll ? [] : self.before.filter { !removedHashes.contains($0) }
     }
@@ -95,7 +95,7 @@ package struct PasswordRules: Sendable {
     /// in `removed` has matched.
     ///
     /// Removals come first, so that a new password does not displace one that the user keeps.
-    package func changes(_ hashed: [StoredSecret], _ matches: [ByteBuffer: [StoredSecret]]) throws(ReplyError)
+    public func changes(_ hashed: [StoredSecret], _ matches: [ByteBuffer: [StoredSecret]]) throws(ReplyError)
         -> (changes: [UserChange], replacesOldest: Bool)
     {
         let existing = self.removesAll ? [] : self.before

@@ -1,13 +1,13 @@
 import GyreBase
-package import GyreMessages
-package import NIOCore
+public import GyreMessages
+public import NIOCore
 
 /// Translates the modifiers of `ACL SETUSER` into grants and rules. A modifier that Gyre cannot enforce is refused,
 /// because ignoring it would be a security hole.
 ///
 /// Anything that the modifiers do not mention stays unchanged, including the user's databases. A user without any
 /// database gets all of them. The result allows no more than in Redis.
-package struct RedisRules {
+public struct RedisRules {
     /// Commands of Redis and Valkey that Gyre lacks. Any other unknown name is treated as a typing error.
     private static let absent = """
         bgrewriteaof bgsave clusterscan commandlog debug failover lastsave lolwut migrate msetex \
@@ -21,7 +21,7 @@ package struct RedisRules {
     private static let unknownCommand = RuleError("Unknown command or category name in ACL")
 
     /// The passwords to be added and removed.
-    package private(set) var passwords: PasswordRules
+    public private(set) var passwords: PasswordRules
     /// Whether `alldbs` extends the user's permissions to every database.
     private var allowsAllDatabases = false
     private var isEnabled: Bool?
@@ -35,7 +35,7 @@ package struct RedisRules {
 
     /// Parses the modifiers in order. `rights` is nil for a new user. `removedElsewhere` are secrets that another
     /// node has just removed, possibly for the same command.
-    package init(
+    public init(
         _ words: [ByteBuffer], for rights: UserRights?, removedElsewhere: [StoredSecret] = []
     ) throws(ReplyError) {
         self.before = rights ?? UserRights(isEnabled: false)
@@ -235,7 +235,7 @@ package struct RedisRules {
     // MARK: - Results
 
     /// Returns the changes that apply the modifiers to the user. See `PasswordRules.changes` for the arguments.
-    package func changes(_ stored: [StoredSecret], matches: [ByteBuffer: [StoredSecret]] = [:]) throws(ReplyError)
+    public func changes(_ stored: [StoredSecret], matches: [ByteBuffer: [StoredSecret]] = [:]) throws(ReplyError)
         -> [UserChange]
     {
         var changes = try self.passwords.changes(stored, matches).changes
@@ -265,7 +265,7 @@ package struct RedisRules {
     }
 
     /// Returns the user's rules as `ACL LIST` and `ACL GETUSER` show them.
-    package static func shown(_ rights: UserRights) -> (keys: String, channels: String, commands: String) {
+    public static func shown(_ rights: UserRights) -> (keys: String, channels: String, commands: String) {
         let (permissions, rules) = (rights.onDatabases, rights.rules)
         var commands = rights.commandRules
         if commands.first != "-@all" {

@@ -1,10 +1,10 @@
-package import GyreBase
-package import GyreMessages
-package import NIOCore
+public import GyreBase
+public import GyreMessages
+public import NIOCore
 
 /// The user as which a client has authenticated. Waiting work keeps this object, and checks the rights when it takes
 /// effect.
-package final class User {
+public final class User {
     /// Nil for a client that has not logged in, and for the owner of the node.
     let name: UserName?
     /// Returns the user's current rights, or nil if access is not checked.
@@ -12,7 +12,7 @@ package final class User {
     private let witness: (Command, Arguments, ByteBuffer) -> Void
 
     /// The default arguments create an unrestricted user whose commands are not logged.
-    package init(
+    public init(
         _ name: UserName? = nil, rights: @escaping () -> (any Rights)? = { nil },
         note: @escaping (Command, Arguments, _ database: ByteBuffer) -> Void = { _, _, _ in }
     ) {
@@ -20,16 +20,16 @@ package final class User {
     }
 
     /// Whether a listing of that bucket hides nothing from the user now.
-    package func seesAll(of bucket: ByteBuffer) -> Bool { self.rights()?.seesAll(of: bucket) ?? true }
+    public func seesAll(of bucket: ByteBuffer) -> Bool { self.rights()?.seesAll(of: bucket) ?? true }
 
     /// Logs the use or refusal of a command, as if the client had sent it directly. Call this on the node's thread.
-    package func note(_ command: Command, _ arguments: Arguments, in database: ByteBuffer) {
+    public func note(_ command: Command, _ arguments: Arguments, in database: ByteBuffer) {
         self.witness(command, arguments, database)
     }
 }
 
 /// A snapshot of a user's rights. A script can use it on its own thread.
-package protocol Rights: Sendable {
+public protocol Rights: Sendable {
     /// Whether the user has `admin` on everything.
     var isAdmin: Bool { get }
     /// Returns the error reply if a command is not allowed, and otherwise nil. `database` is the client's selected
@@ -47,5 +47,5 @@ package protocol Rights: Sendable {
 
 extension Rights {
     /// By default, a user may read exactly the keys that a listing shows.
-    package func mayRead(_ name: ObjectName) -> Bool { self.sees(name) }
+    public func mayRead(_ name: ObjectName) -> Bool { self.sees(name) }
 }

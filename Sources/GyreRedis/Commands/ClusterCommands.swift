@@ -132,5 +132,5 @@ enum ClusterCommands {
 
 extension Client {
     /// Whether the client is treated as a Redis Cluster client.
-    package var usesSlots: Bool { self.state.cluster.isOn }
+    public var usesSlots: Bool { self.state.cluster.isOn }
 }

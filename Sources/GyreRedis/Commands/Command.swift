@@ -1,15 +1,15 @@
 import GyreBase
 import GyreCausality
 import GyreData
-package import GyreMessages
-package import NIOCore
+public import GyreMessages
+public import NIOCore
 
 /// One row of the command table: the only place that knows a command's name, arity, flags, keys and handler.
-package final class Command: Sendable {
+public final class Command: Sendable {
     /// The properties of a command. `COMMAND` shows those that Redis also has.
-    package struct Flags: OptionSet, Sendable {
-        package let rawValue: UInt32
-        package init(rawValue: UInt32) { self.rawValue = rawValue }
+    public struct Flags: OptionSet, Sendable {
+        public let rawValue: UInt32
+        public init(rawValue: UInt32) { self.rawValue = rawValue }
 
         static let write = Flags(rawValue: 1 << 0)
         static let readOnly = Flags(rawValue: 1 << 1)
@@ -83,7 +83,7 @@ package final class Command: Sendable {
     }
 
     /// The command's name in lower case.
-    package let name: String
+    public let name: String
     /// The number of arguments, including the name. A negative value -n means at least n.
     let arity: Int
     let flags: Flags
@@ -97,7 +97,7 @@ package final class Command: Sendable {
     /// The subcommands that have their own rows in the statistics.
     let countedSubcommands: [Keyword]
     /// The command's row in the statistics. Only the initializer of `CommandTable.all` writes it, before any lookup.
-    nonisolated(unsafe) package internal(set) var row = CommandRow(index: 0)
+    nonisolated(unsafe) public internal(set) var row = CommandRow(index: 0)
 
     init(
         _ name: String, arity: Int, _ flags: Flags, keys: Keys = .none,
@@ -161,15 +161,15 @@ package final class Command: Sendable {
     }
 
     /// Whether the command is queued for `EXEC` after `MULTI`.
-    package var isQueued: Bool { !self.flags.contains(.notQueued) }
+    public var isQueued: Bool { !self.flags.contains(.notQueued) }
     /// Whether the command lists or counts the keys of a database.
     var isListing: Bool { self.flags.isSuperset(of: [.readOnly, .walks]) }
     /// Whether this is `FLUSHDB` or `FLUSHALL`.
-    package var isFlush: Bool { self.flags.isSuperset(of: [.write, .walks]) }
+    public var isFlush: Bool { self.flags.isSuperset(of: [.write, .walks]) }
     /// The permissions that a client needs on its database, or nil if the command has no keys.
-    package var permissions: Permissions? { self.permissions(self.flags) }
+    public var permissions: Permissions? { self.permissions(self.flags) }
     /// Like `permissions`, but for specific arguments.
-    package func permissions(for arguments: Arguments) -> Permissions? { self.permissions(self.flags(for: arguments)) }
+    public func permissions(for arguments: Arguments) -> Permissions? { self.permissions(self.flags(for: arguments)) }
 
     private func permissions(_ flags: Flags) -> Permissions? {
         if flags.contains(.walks) { return flags.contains(.write) ? [.write, .list] : .list }
@@ -179,7 +179,7 @@ package final class Command: Sendable {
     }
 
     /// Returns the access that a client needs for these arguments. `database` is the client's selected bucket.
-    package func needs(_ arguments: Arguments, database: ByteBuffer) -> [AccessNeed] {
+    public func needs(_ arguments: Arguments, database: ByteBuffer) -> [AccessNeed] {
         let flags = self.flags(for: arguments)
         guard let permissions = self.permissions(flags) else {
             return [flags.contains(.noAuth) ? .nothing : flags.contains(.admin) ? .everywhere(.admin) : .login]
@@ -192,7 +192,7 @@ package final class Command: Sendable {
     }
 
     /// The keys among these arguments, each with its bucket.
-    package func places(_ arguments: Arguments, database: ByteBuffer) -> [(bucket: ByteBuffer, key: ByteBuffer)] {
+    public func places(_ arguments: Arguments, database: ByteBuffer) -> [(bucket: ByteBuffer, key: ByteBuffer)] {
         guard self.accepts(arguments.count) else { return [] }
         return self.keys.slots(in: arguments).map {
             ((try? self.keys.bucket?(arguments, $0)) ?? database, arguments[max(1, $0)])
@@ -200,7 +200,7 @@ package final class Command: Sendable {
     }
 
     /// The keys among these arguments.
-    package func keys(in arguments: Arguments) -> [ByteBuffer] {
+    public func keys(in arguments: Arguments) -> [ByteBuffer] {
         self.accepts(arguments.count) ? self.keys.positions(in: arguments).map { arguments[$0] } : []
     }
 
@@ -314,10 +314,10 @@ extension Command {
 }
 
 /// The databases of Redis clients, which are buckets.
-package enum Database {
-    package static let count = 16
+public enum Database {
+    public static let count = 16
     /// The bucket of each database, indexed by its number.
-    package static let buckets = (0..<Self.count).map { ByteBuffer(string: $0 == 0 ? "redis" : "redis:\($0)") }
+    public static let buckets = (0..<Self.count).map { ByteBuffer(string: $0 == 0 ? "redis" : "redis:\($0)") }
     /// The scopes that together cover all databases. The rules of users apply within them.
     static let scopes = BucketScope.redisDatabases
 

@@ -2,7 +2,7 @@ import GyreMessages
 import NIOCore
 
 /// The table of all commands. Each family of commands is defined in a file in this directory.
-package enum CommandTable {
+public enum CommandTable {
     /// The families, under the names of Redis's ACL categories.
     private static let families: [(category: String?, commands: [Command])] = [
         ("string", Strings.commands + CommonSubsequence.commands), ("bitmap", Bits.commands + BitFields.commands),
@@ -16,11 +16,11 @@ package enum CommandTable {
         (nil, Server.commands + SentinelCommands.commands + [Monitors.command]), ("gyre", SiblingCommands.commands),
     ]
 
-    package static let all = CommandRow.assign(to: Self.families.flatMap(\.commands))
+    public static let all = CommandRow.assign(to: Self.families.flatMap(\.commands))
     private static let byName = Dictionary(
         uniqueKeysWithValues: Self.all.map { (Keyword(ByteBuffer(string: $0.name)), $0) })
 
-    package static func find(_ name: Keyword) -> Command? { self.byName[name] }
+    public static func find(_ name: Keyword) -> Command? { self.byName[name] }
 
     // MARK: - Categories
 
@@ -34,13 +34,13 @@ package enum CommandTable {
     }()
 
     /// The subcommands whose categories differ from those of their parent commands.
-    package static let subcommands = [
+    public static let subcommands = [
         "acl|cat", "acl|genpass", "acl|whoami", "client|kill", "client|list", "client|no-evict", "client|unblock",
         "function|load", "function|delete", "function|flush", "function|restore",
     ]
 
     /// All categories that ACL rules may name.
-    package static let categoryNames =
+    public static let categoryNames =
         ["read", "write"] + Self.families.compactMap(\.category)
         + ["admin", "dangerous", "fast", "slow", "blocking"]
 
@@ -67,7 +67,7 @@ package enum CommandTable {
     }()
 
     /// Returns the categories of a command, or of a subcommand such as `client|kill`.
-    package static func categories(of name: String) -> [String] {
+    public static func categories(of name: String) -> [String] {
         self.categoriesByName[name] ?? self.categoriesByName[String(name.prefix { $0 != "|" })] ?? []
     }
 

@@ -1,5 +1,5 @@
 import GyreBase
-package import GyreCausality
+public import GyreCausality
 import GyreData
 import NIOCore
 
@@ -129,7 +129,7 @@ extension KeyState {
 
 extension Collection.Kind {
     /// The name of this type in the reply of `TYPE`.
-    package var typeName: StaticString {
+    public var typeName: StaticString {
         switch self {
         case .set: "set"
         case .hash: "hash"

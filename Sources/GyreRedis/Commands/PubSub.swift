@@ -87,12 +87,12 @@ final class Subscriber {
 
 extension Client {
     /// Whether the client has a subscription of any kind.
-    package var isSubscribed: Bool { self.subscriber?.subscriptions.isEmpty == false }
+    public var isSubscribed: Bool { self.subscriber?.subscriptions.isEmpty == false }
     /// Whether the client has sent `MONITOR`.
-    package var isMonitor: Bool { self.subscriber?.isMonitor ?? false }
+    public var isMonitor: Bool { self.subscriber?.isMonitor ?? false }
 
     /// The numbers of subscriptions to channels, patterns and shard channels.
-    package var subscriptionCounts: (channels: Int, patterns: Int, shards: Int) {
+    public var subscriptionCounts: (channels: Int, patterns: Int, shards: Int) {
         let all = self.subscriber?.subscriptions ?? []
         return (all.count { $0.kind == .channel }, all.count { $0.isPattern }, self.subscriber?.shards ?? 0)
     }

@@ -1,9 +1,9 @@
-package import GyreCausality
+public import GyreCausality
 import GyreData
-package import NIOCore
+public import NIOCore
 
 /// A set or a sorted set that is an input of a `SetOperation`.
-package protocol SetOperand {
+public protocol SetOperand {
     /// The number of members.
     var count: Int { get }
     /// The factor by which its scores are multiplied.
@@ -15,7 +15,7 @@ package protocol SetOperand {
 }
 
 /// How the scores that a member has in several inputs become one.
-package enum ScoreAggregate: CaseIterable, Sendable {
+public enum ScoreAggregate: CaseIterable, Sendable {
     case sum, min, max
 
     /// Adds `score` to the aggregate `total`. As in Redis, a NaN turns a sum into 0, and leaves a minimum or a maximum
@@ -30,13 +30,13 @@ package enum ScoreAggregate: CaseIterable, Sendable {
 }
 
 /// Combines sets and sorted sets. The raw value is part of the names of the commands.
-package enum SetOperation: String, CaseIterable, Sendable {
+public enum SetOperation: String, CaseIterable, Sendable {
     case intersection = "inter"
     case union
     case difference = "diff"
 
     /// The resulting members in no particular order. A difference ignores weights and the aggregate.
-    package func apply(to inputs: [some SetOperand], aggregate: ScoreAggregate = .sum) -> [Scored] {
+    public func apply(to inputs: [some SetOperand], aggregate: ScoreAggregate = .sum) -> [Scored] {
         switch self {
         case .intersection: Self.intersect(inputs, aggregate, limit: .max)
         case .union: Self.unite(inputs, aggregate)
@@ -45,7 +45,7 @@ package enum SetOperation: String, CaseIterable, Sendable {
     }
 
     /// The size of the intersection, or `limit` if that is less. It stops as soon as it has reached the limit.
-    package static func intersectionCount(of inputs: [some SetOperand], limit: Int) -> Int {
+    public static func intersectionCount(of inputs: [some SetOperand], limit: Int) -> Int {
         Self.intersect(inputs, .sum, limit: limit).count
     }
 

@@ -2,7 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreData
 import GyreMessages
-package import NIOCore
+public import NIOCore
 
 /// `MULTI`, `EXEC`, `WATCH` and related commands.
 ///
@@ -69,7 +69,7 @@ enum Transactions {
 }
 
 /// The commands that a client has sent between `MULTI` and `EXEC`.
-package struct QueuedCommands {
+public struct QueuedCommands {
     fileprivate static let countMax = 131_072
     fileprivate static let bytesMax = 64 << 20
     /// How long queued commands and watched keys are kept once they use more than `Reservation.freeBytes`.
@@ -82,9 +82,9 @@ package struct QueuedCommands {
     /// Whether a command was refused. If so, `EXEC` fails, and no commands are kept.
     var isBroken = false { didSet { (self.commands, self.keptBytes) = ([], 0) } }
     /// The database that a queued `SELECT` switches to. The permissions of later commands are checked against it.
-    package fileprivate(set) var bucket: ByteBuffer?
+    public fileprivate(set) var bucket: ByteBuffer?
 
-    package var count: Int { self.commands.count }
+    public var count: Int { self.commands.count }
 
     /// The only command, if it cannot be part of a transaction.
     fileprivate var unisolated: Call? { self.count == 1 && !self.commands[0].canBeIsolated ? self.commands[0] : nil }

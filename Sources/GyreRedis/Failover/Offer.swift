@@ -2,12 +2,12 @@ import GyreBase
 import NIOCore
 
 /// Where Redis clients reach a node.
-package struct RedisAddress: Equatable, Sendable {
+public struct RedisAddress: Equatable, Sendable {
     let host: String
     let port: UInt16
 
     /// `host` has no brackets, even if it is an IPv6 address.
-    package init(host: String, port: UInt16) { (self.host, self.port) = (host, port) }
+    public init(host: String, port: UInt16) { (self.host, self.port) = (host, port) }
 }
 
 /// A node's announcement of whether and where it serves Redis clients.

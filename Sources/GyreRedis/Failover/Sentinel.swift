@@ -3,21 +3,21 @@ import GyreData
 import NIOCore
 
 /// The value of `--resp-cluster`.
-package enum ClusterSupport: String, Sendable {
+public enum ClusterSupport: String, Sendable {
     case off
     /// The node answers Redis Cluster clients, and redirects the keys outside its slots.
     case redirect
 }
 
 /// The startup settings that a node reports to Redis clients.
-package struct SentinelSettings: Sendable {
+public struct SentinelSettings: Sendable {
     let cluster: String
     let address: RedisAddress?
     let syncs: Bool
     let clusterSupport: ClusterSupport
 
     /// `address` is nil for a node without a Redis port; `syncs` stands for `--durability always`.
-    package init(cluster: String, address: RedisAddress?, syncs: Bool, clusterSupport: ClusterSupport) {
+    public init(cluster: String, address: RedisAddress?, syncs: Bool, clusterSupport: ClusterSupport) {
         self.cluster = cluster
         self.address = address
         self.syncs = syncs

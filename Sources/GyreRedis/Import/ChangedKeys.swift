@@ -1,17 +1,17 @@
 import GyreBase
-package import NIOCore
+public import NIOCore
 
 /// Extracts the keys that may have changed from a Redis replication stream.
 ///
 /// The commands are never run. Instead, their keys are copied again. No command can therefore take effect twice, and
 /// commands that Gyre lacks are handled too.
-package struct ChangedKeys {
+public struct ChangedKeys {
     /// The changes since the last call to `take`.
-    package struct Round: Sendable {
+    public struct Round: Sendable {
         /// The changed keys without duplicates, or nil if any key may have changed.
-        package var keys: [SourceKey]? = []
+        public var keys: [SourceKey]? = []
         /// How far the replication stream was read.
-        package var offset: Int64
+        public var offset: Int64
     }
 
     /// The limit on the memory for changed keys. Above it, rescanning all keys is no worse than remembering them.
@@ -26,7 +26,7 @@ package struct ChangedKeys {
 
     /// Starts reading a replication stream after `offset`. `database` is the selected database that the snapshot names.
     /// It is needed because a replica's stream, unlike a primary's, may not begin with `SELECT`.
-    package init(offset: Int64, database: Int?, scope: SourceScope = SourceScope(), hasGap: Bool = false) {
+    public init(offset: Int64, database: Int?, scope: SourceScope = SourceScope(), hasGap: Bool = false) {
         self.database = database
         self.scope = scope
         var limits = ParserLimits()
@@ -36,10 +36,10 @@ package struct ChangedKeys {
     }
 
     /// The offset of the last byte that was appended.
-    package private(set) var received: Int64
+    public private(set) var received: Int64
 
     /// Parses more bytes of the stream.
-    package mutating func append(_ bytes: ByteBuffer) throws(ParseError) {
+    public mutating func append(_ bytes: ByteBuffer) throws(ParseError) {
         self.received &+= Int64(bytes.readableBytes)
         self.parser.append(bytes)
         while try self.parser.next() {
@@ -50,10 +50,10 @@ package struct ChangedKeys {
     }
 
     /// The offset of the last complete command.
-    package var offset: Int64 { self.round.offset }
+    public var offset: Int64 { self.round.offset }
 
     /// Returns the changes so far, and starts a new round.
-    package mutating func take() -> Round {
+    public mutating func take() -> Round {
         defer { (self.round.keys, self.noted) = ([], ([], 0)) }
         return self.round
     }

@@ -1,9 +1,9 @@
-package import NIOCore
+public import NIOCore
 
 /// The hash slots that one node of a Redis Cluster has keys for: its own, or those of its primary.
-package struct ClusterShard: Sendable {
+public struct ClusterShard: Sendable {
     /// How many hash slots a Redis Cluster has.
-    package static let slotCount = 16_384
+    public static let slotCount = 16_384
 
     /// One bit for each slot.
     private var slots = [UInt64](repeating: 0, count: Self.slotCount / 64)
@@ -11,7 +11,7 @@ package struct ClusterShard: Sendable {
     private(set) var isMigrating = false
 
     /// Reads the reply of `CLUSTER NODES`; nil if it is malformed.
-    package init?(nodes text: String) {
+    public init?(nodes text: String) {
         // A line has: ID, address, flags, ID of the primary, ping, pong, epoch, link state, slots.
         let nodes = text.split(whereSeparator: \.isNewline).map { $0.split(separator: " ") }.filter { $0.count >= 8 }
         guard let myself = nodes.first(where: { $0[2].split(separator: ",").contains("myself") }) else { return nil }
@@ -26,10 +26,10 @@ package struct ClusterShard: Sendable {
     }
 
     /// How many slots the shard serves.
-    package var servedCount: Int { self.slots.reduce(0) { $0 + $1.nonzeroBitCount } }
+    public var servedCount: Int { self.slots.reduce(0) { $0 + $1.nonzeroBitCount } }
 
     /// Whether the key belongs to this shard.
-    package func serves(_ key: ByteBuffer) -> Bool {
+    public func serves(_ key: ByteBuffer) -> Bool {
         let slot = Self.slot(of: key)
         return self.slots[slot / 64] & (1 << UInt64(slot % 64)) != 0
     }
@@ -37,7 +37,7 @@ package struct ClusterShard: Sendable {
     func hasSameSlots(as other: ClusterShard) -> Bool { self.slots == other.slots }
 
     /// CRC-16/XMODEM of the key, or of its hash tag: the text between the first `{` and the next `}`, if there is any.
-    package static func slot(of key: ByteBuffer) -> Int {
+    public static func slot(of key: ByteBuffer) -> Int {
         var hashed = key.readableBytesView
         if let open = hashed.firstIndex(of: UInt8(ascii: "{")),
             let close = hashed[open...].firstIndex(of: UInt8(ascii: "}")), close > open + 1

@@ -3,7 +3,7 @@ import GyreCausality
 import NIOCore
 
 /// A compact summary of a value and its TTL, for comparisons.
-package struct Fingerprint: Sendable {
+public struct Fingerprint: Sendable {
     /// The digests of the whole stored value, and of the part that has not expired.
     private let digests: (stored: UInt64, shown: UInt64)
     private let expiry: UInt64
@@ -11,7 +11,7 @@ package struct Fingerprint: Sendable {
     let end: UInt64
 
     /// Returns nil if the value does not exist or has expired at `now`.
-    package init?(_ value: RedisValue?, expiry: UInt64?, at now: UInt64) {
+    public init?(_ value: RedisValue?, expiry: UInt64?, at now: UInt64) {
         guard let value else { return nil }
         func digest(at time: UInt64) -> UInt64 {
             if case .string(let bytes) = value { return StableHash.xxh3(bytes, seed: 1) }
@@ -39,9 +39,9 @@ package struct Fingerprint: Sendable {
 
 /// Decides what an import does with a key. By default, it replaces only values that it has written itself or has found
 /// to be equal.
-package struct ImportRule: Sendable {
+public struct ImportRule: Sendable {
     /// How a key in the cluster compares with the key in the source.
-    package enum Verdict: Sendable {
+    public enum Verdict: Sendable {
         case equal
         /// The key may be written or deleted.
         case outdated
@@ -56,12 +56,12 @@ package struct ImportRule: Sendable {
     private static let clockMargin: UInt64 = 1_000
 
     /// Whether keys that the cluster had before the import may be replaced (`overwrites`) or deleted (`prunes`).
-    package var (overwrites, prunes) = (false, false)
+    public var (overwrites, prunes) = (false, false)
     /// Whether the source reports only the remaining TTL, which gives a slightly different expiry each time.
-    package var hasVagueExpiries = false
+    public var hasVagueExpiries = false
 
     /// Creates a rule that leaves the cluster's other data untouched.
-    package init() {}
+    public init() {}
 
     /// Compares a key in the source with the same key in the cluster.
     ///
@@ -70,7 +70,7 @@ package struct ImportRule: Sendable {
     ///   - cluster: The value in the cluster, or nil if the key does not exist there.
     ///   - copied: The value that both had when they were last equal during this import.
     ///   - isOwn: Whether this import made the cluster's latest write of the key.
-    package func verdict(source: Fingerprint?, cluster: Fingerprint?, copied: Fingerprint?, isOwn: Bool, at now: UInt64)
+    public func verdict(source: Fingerprint?, cluster: Fingerprint?, copied: Fingerprint?, isOwn: Bool, at now: UInt64)
         -> Verdict
     {
         func isSame(_ a: Fingerprint?, _ b: Fingerprint?) -> Bool {

@@ -1,33 +1,33 @@
 import GyreCausality
-package import NIOCore
+public import NIOCore
 
 /// Parses the RESP2 replies of another server. A status reply such as `OK` is returned as `bulk`.
-package struct ReplyParser: Sendable {
+public struct ReplyParser: Sendable {
     /// Replaces a string longer than `bytesMax`, whose bytes are discarded as they arrive.
-    package static let tooLarge = Reply.error("TOOLARGE the reply is too long")
+    public static let tooLarge = Reply.error("TOOLARGE the reply is too long")
     private static let bytesMax = 2 * CollectionLimits.large.bytesMax
     private static let lineBytesMax = 64 << 10
     private static let depthMax = 8
     private static let elementsMax = 1 << 20
 
     /// The received bytes that have not been parsed yet.
-    package var rest = ByteBuffer()
+    public var rest = ByteBuffer()
     private var skipped = 0
     /// The incomplete arrays, innermost last. `openBytes` is their total size.
     private var open: [(count: Int, elements: [Reply])] = []
     private var openBytes = 0
 
-    package init() {}
+    public init() {}
 
     /// Adds received bytes.
-    package mutating func append(_ bytes: ByteBuffer) {
+    public mutating func append(_ bytes: ByteBuffer) {
         if self.rest.readerIndex > 0 { self.rest = ByteBuffer(bytes: self.rest.readableBytesView) }
         self.rest.writeImmutableBuffer(bytes)
     }
 
     /// Returns the next line without its terminator, or nil if it is incomplete. Empty lines are keepalives and are
     /// skipped.
-    package mutating func line() throws(ParseError) -> ByteBuffer? {
+    public mutating func line() throws(ParseError) -> ByteBuffer? {
         while let end = self.rest.readableBytesView.prefix(Self.lineBytesMax).firstIndex(of: 10) {
             let line = ByteBuffer(self.rest.readableBytesView[..<end].dropLast())
             self.rest.moveReaderIndex(to: end + 1)
@@ -38,7 +38,7 @@ package struct ReplyParser: Sendable {
     }
 
     /// The next reply; nil until it is complete.
-    package mutating func next() throws(ParseError) -> Reply? {
+    public mutating func next() throws(ParseError) -> Reply? {
         while var reply = try self.element() {
             self.openBytes = self.open.isEmpty ? 0 : self.openBytes + reply.bytesExpected
             guard self.openBytes <= Self.bytesMax else { throw ParseError("an array in the reply is too long") }

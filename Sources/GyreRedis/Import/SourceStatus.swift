@@ -1,7 +1,7 @@
 /// The status that a Redis server reports at one moment, and whether an import can trust its data at that moment.
-package struct SourceStatus: Sendable {
+public struct SourceStatus: Sendable {
     /// A temporary reason why the server's data may be incomplete or stale.
-    package enum Obstacle: Sendable, CustomStringConvertible {
+    public enum Obstacle: Sendable, CustomStringConvertible {
         case loading
         case primaryLost
         case clusterDown
@@ -9,7 +9,7 @@ package struct SourceStatus: Sendable {
         case slotsMigrating
 
         /// A phrase that follows the server's address in a message.
-        package var description: String {
+        public var description: String {
             switch self {
             case .loading: "is loading its data"
             case .primaryLost:
@@ -23,14 +23,14 @@ package struct SourceStatus: Sendable {
     }
 
     /// A change after which the server may lack keys that it had. An import that continued would delete their copies.
-    package enum Discontinuity: Sendable, CustomStringConvertible {
+    public enum Discontinuity: Sendable, CustomStringConvertible {
         case restarted
         case promoted
         case dataReplaced
         case slotsChanged
 
         /// A phrase that follows the server's address in a message.
-        package var description: String {
+        public var description: String {
             switch self {
             case .restarted: "was restarted or replaced; check its data, and import again"
             case .promoted:
@@ -45,14 +45,14 @@ package struct SourceStatus: Sendable {
 
     private var isClusterUp = true
     /// Nil outside of a Redis Cluster.
-    package private(set) var shard: ClusterShard?
+    public private(set) var shard: ClusterShard?
     private let fields: [Substring: Substring]
 
     /// Reads the reply of `INFO`.
-    package init(info: String) { self.fields = Self.fields(of: info) }
+    public init(info: String) { self.fields = Self.fields(of: info) }
 
     /// Adds what a node of a Redis Cluster replies to `CLUSTER INFO` and `CLUSTER NODES`.
-    package mutating func add(clusterInfo: String, shard: ClusterShard) {
+    public mutating func add(clusterInfo: String, shard: ClusterShard) {
         self.isClusterUp = Self.fields(of: clusterInfo)["cluster_state"] == "ok"
         self.shard = shard
     }
@@ -63,36 +63,36 @@ package struct SourceStatus: Sendable {
     }
 
     /// Identifies the server's process; nil if the server does not say.
-    package var runID: Substring? { self.fields["run_id"] }
+    public var runID: Substring? { self.fields["run_id"] }
     /// Whether the server is a node of a Redis Cluster, and so has only some of the keys.
-    package var isClusterNode: Bool { self.fields["cluster_enabled"] == "1" && !self.isGyreInClusterMode }
+    public var isClusterNode: Bool { self.fields["cluster_enabled"] == "1" && !self.isGyreInClusterMode }
     /// Whether the server is Gyre in cluster mode. It has all keys, but lists them reliably only after
     /// `GYRE.STANDALONE`.
-    package var isGyreInClusterMode: Bool {
+    public var isGyreInClusterMode: Bool {
         self.fields["cluster_enabled"] == "1" && self.fields["gyre_version"] != nil
     }
     /// Whether the server replicates another one.
-    package var isReplica: Bool { self.fields["master_link_status"] != nil }
+    public var isReplica: Bool { self.fields["master_link_status"] != nil }
     /// Whether the server is a writable replica, which does not forward its own clients' writes to its replicas.
-    package var isWritableReplica: Bool { self.fields["slave_read_only"] == "0" }
+    public var isWritableReplica: Bool { self.fields["slave_read_only"] == "0" }
     /// The end of the server's replication stream.
-    package var offset: Int64 { self.fields["master_repl_offset"].flatMap { Int64($0) } ?? 0 }
+    public var offset: Int64 { self.fields["master_repl_offset"].flatMap { Int64($0) } ?? 0 }
 
     /// The policy by which the server deletes keys to stay below its memory limit; nil if it never does.
-    package var evictionPolicy: Substring? {
+    public var evictionPolicy: Substring? {
         guard let policy = self.fields["maxmemory_policy"], policy != "noeviction", self.fields["maxmemory"] != "0"
         else { return nil }
         return policy
     }
 
     /// Database 0 and all others that have keys, in order.
-    package var databases: [Int] {
+    public var databases: [Int] {
         let used = self.fields.keys.filter { $0.hasPrefix("db") }.compactMap { UInt32($0.dropFirst(2)) }
         return Set([0] + used.map { Int($0) }).sorted()
     }
 
     /// The reason why the server's keys cannot be read now, or nil if they can.
-    package var obstacle: Obstacle? {
+    public var obstacle: Obstacle? {
         if self.fields["loading"] == "1" || self.fields["async_loading"] == "1" { return .loading }
         if self.isReplica, self.fields["master_link_status"] != "up" { return .primaryLost }
         guard let shard = self.shard else { return nil }
@@ -103,7 +103,7 @@ package struct SourceStatus: Sendable {
 
     /// Returns the change that has made the server's data unrelated to its data at `earlier`. Returns nil if there is
     /// none, or if an `Obstacle` prevents the check.
-    package func discontinuity(since earlier: SourceStatus) -> Discontinuity? {
+    public func discontinuity(since earlier: SourceStatus) -> Discontinuity? {
         precondition(earlier.obstacle == nil)
         guard self.runID == earlier.runID else { return .restarted }
         // Stop instead of waiting for the migration. Valkey transfers a slot only after all replicas have acknowledged
@@ -123,7 +123,7 @@ package struct SourceStatus: Sendable {
 
     /// Whether the server has all writes up to now. A replica's link stays up for a minute after its primary has become unreachable,
     /// so a replica counts only when something has just arrived from the primary, which sends a ping every ten seconds.
-    package func isCurrent(after earlier: SourceStatus) -> Bool {
+    public func isCurrent(after earlier: SourceStatus) -> Bool {
         guard self.obstacle == nil else { return false }
         guard self.isReplica else { return true }
         let silentSeconds = self.fields["master_last_io_seconds_ago"].flatMap { UInt32($0) } ?? .max
@@ -131,7 +131,7 @@ package struct SourceStatus: Sendable {
     }
 
     /// Whether the server may have been written to since `earlier`; nil if it does not count its writes.
-    package func hasChanged(since earlier: SourceStatus) -> Bool? {
+    public func hasChanged(since earlier: SourceStatus) -> Bool? {
         guard self.fields["rdb_changes_since_last_save"] != nil else { return nil }
         // A save resets the count of changes.
         let counters: [Substring] = ["rdb_changes_since_last_save", "rdb_last_save_time", "rdb_saves"]

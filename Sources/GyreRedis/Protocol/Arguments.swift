@@ -1,10 +1,10 @@
 import GyreBase
 import GyreCausality
 import GyreData
-package import NIOCore
+public import NIOCore
 
 /// The case-insensitive name of a command or option. A word longer than 20 bytes equals no literal.
-package struct Keyword: Hashable, Sendable, ExpressibleByStringLiteral {
+public struct Keyword: Hashable, Sendable, ExpressibleByStringLiteral {
     /// The last sixteen bytes in upper case, with the earliest byte most significant.
     private var packed: UInt128 = 0
     /// The bytes before the last sixteen.
@@ -19,58 +19,58 @@ package struct Keyword: Hashable, Sendable, ExpressibleByStringLiteral {
         }
     }
 
-    package func hash(into hasher: inout Hasher) { hasher.combine(self.packed) }
+    public func hash(into hasher: inout Hasher) { hasher.combine(self.packed) }
 
     // swift-format-ignore: NoLeadingUnderscores
     /// The hash function that `Dictionary` and `Set` call.
-    package func _rawHashValue(seed: Int) -> Int {
+    public func _rawHashValue(seed: Int) -> Int {
         let low = tableHash(UInt64(truncatingIfNeeded: self.packed), seed: seed)
         return tableHash(UInt64(truncatingIfNeeded: self.packed >> 64), seed: low)
     }
 
-    package init(_ bytes: ByteBuffer) { self = bytes.withUnsafeReadableBytes { Keyword($0) } }
-    package init(stringLiteral text: StaticString) {
+    public init(_ bytes: ByteBuffer) { self = bytes.withUnsafeReadableBytes { Keyword($0) } }
+    public init(stringLiteral text: StaticString) {
         self = text.withUTF8Buffer { Keyword(UnsafeRawBufferPointer($0)) }
     }
 }
 
 /// A command as a client sent it: its name, followed by its arguments.
-package struct Arguments: Sendable {
+public struct Arguments: Sendable {
     private let all: [ByteBuffer]
     /// The approximate size of the command on the connection.
     let bytes: Int
 
     /// `all` must contain at least the command's name.
-    package init(_ all: [ByteBuffer], bytes: Int? = nil) {
+    public init(_ all: [ByteBuffer], bytes: Int? = nil) {
         (self.all, self.bytes) = (all, bytes ?? all.reduce(0) { $0 + $1.readableBytes + 6 })
     }
 
     /// The number of arguments, including the name.
-    package var count: Int { self.all.count }
+    public var count: Int { self.all.count }
     /// The argument at an index. Index 0 is the name.
-    package subscript(index: Int) -> ByteBuffer { self.all[index] }
+    public subscript(index: Int) -> ByteBuffer { self.all[index] }
     /// Returns the arguments from `index` on.
-    package func from(_ index: Int) -> [ByteBuffer] { Array(self.all.dropFirst(index)) }
+    public func from(_ index: Int) -> [ByteBuffer] { Array(self.all.dropFirst(index)) }
 
     /// A copy with its own storage. A slice would keep its whole receive buffer alive.
     var copied: Arguments {
         Arguments(self.all.map { $0.withUnsafeReadableBytes { ByteBuffer(bytes: $0) } }, bytes: self.bytes)
     }
     /// The approximate memory that the command uses while it waits or runs.
-    package var keptBytes: Int { self.bytes + (self.count + 1) * Reservation.itemBytes }
+    public var keptBytes: Int { self.bytes + (self.count + 1) * Reservation.itemBytes }
     /// The name in lower case, for error messages.
     var name: String { self.shown(0, 128).lowercased() }
 
     /// Returns an argument as a keyword, or nil if `index` is past the end.
-    package func keyword(_ index: Int) -> Keyword? { index < self.count ? Keyword(self.all[index]) : nil }
+    public func keyword(_ index: Int) -> Keyword? { index < self.count ? Keyword(self.all[index]) : nil }
 
     /// Returns up to `bytesMax` bytes of an argument as text, for error messages.
-    package func shown(_ index: Int, _ bytesMax: Int) -> String {
+    public func shown(_ index: Int, _ bytesMax: Int) -> String {
         String(decoding: self.all[index].readableBytesView.prefix(bytesMax), as: UTF8.self)
     }
 
     /// Parses an argument as an integer.
-    package func integer(_ index: Int) throws(ReplyError) -> Int64 {
+    public func integer(_ index: Int) throws(ReplyError) -> Int64 {
         let bytes = self.all[index]
         guard bytes.readableBytes <= 20, let number = Int64(String(buffer: bytes)) else { throw .notInteger }
         return number

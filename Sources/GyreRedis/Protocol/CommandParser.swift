@@ -1,29 +1,29 @@
 import GyreBase
-package import NIOCore
+public import NIOCore
 
 /// The limits on what a Redis client may send. They are checked before memory is reserved.
-package struct ParserLimits: Sendable {
+public struct ParserLimits: Sendable {
     /// The maximum number of arguments of one command, including its name.
-    package var argumentsMax = 1 << 20
+    public var argumentsMax = 1 << 20
     /// The longest argument in bytes. It exceeds the limit on values, so that a slightly oversized value gets an
     /// ordinary error reply.
-    package var bulkBytesMax = 40 << 20
+    public var bulkBytesMax = 40 << 20
     /// The maximum size of one command in bytes.
-    package var commandBytesMax = 64 << 20
+    public var commandBytesMax = 64 << 20
     /// The longest inline command in bytes, its end of line included.
-    package var inlineBytesMax = 64 << 10
+    public var inlineBytesMax = 64 << 10
 
-    package init() {}
+    public init() {}
 }
 
 /// Input that violates the Redis protocol. The client receives the reason, and the connection is closed.
-package struct ParseError: Error, Equatable, Sendable, CustomStringConvertible {
+public struct ParseError: Error, Equatable, Sendable, CustomStringConvertible {
     /// The reason, in Redis's wording if Redis has the same error.
-    package let reason: String
+    public let reason: String
 
-    package init(_ reason: String) { self.reason = reason }
+    public init(_ reason: String) { self.reason = reason }
 
-    package var description: String { self.reason }
+    public var description: String { self.reason }
 }
 
 /// Parses a client's bytes into Redis commands, which are arrays of bulk strings or inline commands. Each connection
@@ -34,7 +34,7 @@ package struct ParseError: Error, Equatable, Sendable, CustomStringConvertible {
 ///
 /// Accessors that the connection calls for each command are `mutating` even if they only read, because the parser would
 /// otherwise be copied for the call.
-package struct CommandParser {
+public struct CommandParser {
     /// The longest line that can hold a count or a length.
     private static let headerBytesMax = 32
 
@@ -50,16 +50,16 @@ package struct CommandParser {
     /// The parse position, relative to the reader index.
     private var position = 0
 
-    package init(limits: ParserLimits = ParserLimits()) { self.limits = limits }
+    public init(limits: ParserLimits = ParserLimits()) { self.limits = limits }
 
     /// The number of received bytes that have not been consumed.
-    package var bufferedBytes: Int { mutating get { self.buffer.readableBytes } }
+    public var bufferedBytes: Int { mutating get { self.buffer.readableBytes } }
 
     /// The memory for the positions of the arguments that were found so far. It can exceed `bufferedBytes`.
-    package var indexBytes: Int { mutating get { self.places.count * MemoryLayout<(Int, Int)>.stride } }
+    public var indexBytes: Int { mutating get { self.places.count * MemoryLayout<(Int, Int)>.stride } }
 
     /// Adds received bytes.
-    package mutating func append(_ bytes: ByteBuffer) {
+    public mutating func append(_ bytes: ByteBuffer) {
         if self.buffer.readableBytes == 0 {
             self.buffer = bytes
         } else {
@@ -79,7 +79,7 @@ package struct CommandParser {
 
     /// Returns true if a complete command is available. The command stays current, even if this is called again, until
     /// `consume` is called.
-    package mutating func next() throws(ParseError) -> Bool {
+    public mutating func next() throws(ParseError) -> Bool {
         if !self.inline.isEmpty { return true }
         while self.expected == 0 {
             guard let first = self.byte(at: 0) else {
@@ -128,17 +128,17 @@ package struct CommandParser {
     }
 
     /// The number of arguments of the current command, including its name.
-    package var count: Int {
+    public var count: Int {
         mutating get { self.inline.isEmpty ? self.places.count : self.inline.count }
     }
 
     /// The size of the current command in bytes.
-    package var commandBytes: Int {
+    public var commandBytes: Int {
         mutating get { self.position > 0 ? self.position : self.inline.reduce(0) { $0 + $1.readableBytes + 6 } }
     }
 
     /// The current command, as slices of the received bytes.
-    package var arguments: Arguments {
+    public var arguments: Arguments {
         mutating get {
             let count = self.count
             var all: [ByteBuffer] = []
@@ -149,7 +149,7 @@ package struct CommandParser {
     }
 
     /// Returns an argument of the current command as a slice. Index 0 is the name.
-    package mutating func argument(_ index: Int) -> ByteBuffer {
+    public mutating func argument(_ index: Int) -> ByteBuffer {
         if !self.inline.isEmpty { return self.inline[index] }
         let place = self.places[index]
         guard let slice = self.buffer.getSlice(at: self.buffer.readerIndex + place.start, length: place.count) else {
@@ -159,7 +159,7 @@ package struct CommandParser {
     }
 
     /// The name of the current command.
-    package var name: Keyword {
+    public var name: Keyword {
         mutating get {
             if !self.inline.isEmpty { return Keyword(self.inline[0]) }
             let place = self.places[0]
@@ -171,7 +171,7 @@ package struct CommandParser {
 
     /// Advances past the current command, and returns its size on the connection.
     @discardableResult
-    package mutating func consume() -> Int {
+    public mutating func consume() -> Int {
         let bytes = self.position
         self.skip(self.position)
         self.expected = 0

@@ -1,4 +1,4 @@
-package import NIOCore
+public import NIOCore
 
 /// A Redis glob pattern. `*` matches any bytes, `?` matches one byte, `[a-c]` and `[^a-c]` match one byte of a set, and
 /// `\` escapes the next byte.
@@ -6,9 +6,9 @@ package import NIOCore
 /// Matching backtracks only to the last star, so it takes at most pattern length times text length steps. Only the
 /// parts between two stars can be that expensive. Matching runs on the event loop, so the number of steps is also
 /// limited.
-package struct GlobPattern: Sendable {
+public struct GlobPattern: Sendable {
     /// The maximum length of a pattern, which equals that of a key.
-    package static let bytesMax = 4_096
+    public static let bytesMax = 4_096
     /// The step limit for matching one page of names or one message. It corresponds to a few hundredths of a second.
     static let stepsMax = 32 << 20
     /// The error for a match that exceeds the step limit.
@@ -53,7 +53,7 @@ package struct GlobPattern: Sendable {
     /// The index of the element after the last star, or 0 if there is no star.
     private var tail = 0
     /// The literal prefix of every text that matches.
-    package let prefix: ByteBuffer
+    public let prefix: ByteBuffer
 
     /// Throws if the pattern is longer than `bytesMax`. Any other byte string is a valid pattern.
     static func check(_ pattern: ByteBuffer) throws(ReplyError) {
@@ -63,7 +63,7 @@ package struct GlobPattern: Sendable {
     }
 
     /// Compiles a pattern.
-    package init(_ pattern: ByteBuffer) throws(ReplyError) {
+    public init(_ pattern: ByteBuffer) throws(ReplyError) {
         try Self.check(pattern)
         let bytes = Array(pattern.readableBytesView)
         self.prefix = ByteBuffer(bytes: bytes.prefix { !"*?[\\".utf8.contains($0) })
@@ -118,16 +118,16 @@ package struct GlobPattern: Sendable {
     }
 
     /// Whether every text matches.
-    package var matchesAll: Bool { self.elements == [Self.many] }
+    public var matchesAll: Bool { self.elements == [Self.many] }
 
     /// Whether all of `text` matches. There is no step limit, so `text` must be no longer than a key.
-    package func matches(_ text: ByteBuffer) -> Bool {
+    public func matches(_ text: ByteBuffer) -> Bool {
         var steps = Int.max
         return self.matches(text, within: &steps) == true
     }
 
     /// Returns the names that match, or nil if matching exceeds the step limit.
-    package func filter(_ names: [ByteBuffer]) -> [ByteBuffer]? {
+    public func filter(_ names: [ByteBuffer]) -> [ByteBuffer]? {
         if self.matchesAll { return names }
         var found: [ByteBuffer] = []
         var steps = Self.stepsMax

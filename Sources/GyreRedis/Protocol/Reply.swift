@@ -1,11 +1,11 @@
 import GyreBase
 import GyreCausality
-package import GyreData
-package import GyreMessages
-package import NIOCore
+public import GyreData
+public import GyreMessages
+public import NIOCore
 
 /// A reply or push message to a Redis client.
-package enum Reply: Equatable, Sendable {
+public enum Reply: Equatable, Sendable {
     /// A status such as `OK`. It must not contain a line break.
     case simple(StaticString)
     /// An error; its first word is its code. Line breaks in it are written as spaces.
@@ -35,17 +35,17 @@ package enum Reply: Equatable, Sendable {
     /// A map that RESP2 encodes as an array of arrays.
     indirect case keyed([(Reply, Reply)])
 
-    package static var ok: Reply { .simple("OK") }
+    public static var ok: Reply { .simple("OK") }
     /// A bulk string with the given text.
-    package static func text(_ text: String) -> Reply { .bulk(ByteBuffer(string: text)) }
+    public static func text(_ text: String) -> Reply { .bulk(ByteBuffer(string: text)) }
     /// A bulk string, or null.
     static func value(_ bytes: ByteBuffer?) -> Reply { bytes.map(Reply.bulk) ?? .null }
     static func bulks(_ all: [ByteBuffer]) -> Reply { .array(all.map(Reply.bulk)) }
     /// An integer reply, clamped to 64 bits.
-    package static func count(_ count: some BinaryInteger) -> Reply { .integer(Int64(clamping: count)) }
+    public static func count(_ count: some BinaryInteger) -> Reply { .integer(Int64(clamping: count)) }
     static func flag(_ isSet: Bool) -> Reply { .integer(isSet ? 1 : 0) }
 
-    package static func == (a: Self, b: Self) -> Bool {
+    public static func == (a: Self, b: Self) -> Bool {
         switch (a, b) {
         case (.simple(let x), .simple(let y)): x.description == y.description
         case (.error(let x), .error(let y)): x == y
@@ -63,7 +63,7 @@ package enum Reply: Equatable, Sendable {
 
     var isError: Bool { if case .error = self { true } else { false } }
     /// The first word of an error; nil for any other reply.
-    package var code: Substring? { if case .error(let text) = self { text.prefix { $0 != " " } } else { nil } }
+    public var code: Substring? { if case .error(let text) = self { text.prefix { $0 != " " } } else { nil } }
 
     /// Whether the reply reports a failure or refusal by the store. Invalid arguments and type errors are not failures.
     var isFailure: Bool {
@@ -76,7 +76,7 @@ package enum Reply: Equatable, Sendable {
     ]
 
     /// The approximate encoded size.
-    package var bytesExpected: Int {
+    public var bytesExpected: Int {
         switch self {
         case .simple(let text): text.utf8CodeUnitCount + 3
         case .error(let text): text.utf8.count + 3
@@ -91,7 +91,7 @@ package enum Reply: Equatable, Sendable {
 
     /// Builds the reply to a plain `GET` or `SET`. Returns nil if a collection was found, which the command's handler
     /// must process.
-    package init?(plain response: ClientResponse) {
+    public init?(plain response: ClientResponse) {
         switch response {
         case .stored: self = .ok
         case .notFound: self = .null
@@ -115,19 +115,19 @@ extension Memory {
 }
 
 /// An error that a command returns to its client.
-package struct ReplyError: Error, Sendable {
+public struct ReplyError: Error, Sendable {
     /// The message. It begins with an error code, which is usually `ERR`.
-    package let text: String
+    public let text: String
     /// Whether the error is caused by a limit that Redis does not have.
     private(set) var isLimit = false
 
-    package init(_ text: String) { self.text = text }
+    public init(_ text: String) { self.text = text }
     init(limit text: String) { (self.text, self.isLimit) = (text, true) }
 
     /// Invalid options.
-    package static var syntax: ReplyError { ReplyError("ERR syntax error") }
+    public static var syntax: ReplyError { ReplyError("ERR syntax error") }
     /// An argument or value that is not a 64-bit integer.
-    package static var notInteger: ReplyError { ReplyError("ERR value is not an integer or out of range") }
+    public static var notInteger: ReplyError { ReplyError("ERR value is not an integer or out of range") }
     static var notFloat: ReplyError { ReplyError("ERR value is not a valid float") }
     static var noSuchKey: ReplyError { ReplyError("ERR no such key") }
     /// Too few or too many arguments.
@@ -139,7 +139,7 @@ package struct ReplyError: Error, Sendable {
         ReplyError("ERR invalid expire time in '\(arguments.name)' command")
     }
     /// An unknown subcommand, or one with the wrong number of arguments.
-    package static func subcommand(_ arguments: Arguments) -> ReplyError {
+    public static func subcommand(_ arguments: Arguments) -> ReplyError {
         if let error = Subcommand.arityError(arguments) { return error }
         let name = arguments.name.uppercased()
         let page = name == "SENTINEL" ? "docs/using/failover.md" : "docs/reference/redis-commands.md"
@@ -152,10 +152,10 @@ package struct ReplyError: Error, Sendable {
 /// Error replies.
 extension Reply {
     /// The node lacks the resources for the command, which has had no effect.
-    package static let overloaded = Reply(Failure.overloaded)
+    public static let overloaded = Reply(Failure.overloaded)
 
     /// The maximum size of one reply. It is independent of the memory limit, because a reply is encoded in one buffer.
-    package static let bytesMax = 512 << 20
+    public static let bytesMax = 512 << 20
     /// The error that replaces a reply longer than `bytesMax`.
     static let tooLong = Reply.error(
         "TOOLARGE the reply would exceed the limit of \(Self.bytesMax >> 20) MiB; nothing was changed")
@@ -166,7 +166,7 @@ extension Reply {
             + "and a majority of the nodes are up and have free disk space; see 'gyre status'")
 
     /// Converts an error that a handler has thrown.
-    package init(thrown error: any Error) {
+    public init(thrown error: any Error) {
         switch error {
         case let error as ReplyError: self = .error(error.text)
         case let error as KeyError: self.init(error)
@@ -203,7 +203,7 @@ extension Reply {
     }
 
     /// Converts the error of a transaction.
-    package init(_ error: ExecutionError) {
+    public init(_ error: ExecutionError) {
         switch error {
         case .failed(let failure): self.init(failure)
         case .key(let error): self.init(error)
@@ -237,7 +237,7 @@ extension Reply {
     }
 
     /// Converts the failure of a request to the node.
-    package init(_ failure: Failure) { self = .error(Self.text(of: failure)) }
+    public init(_ failure: Failure) { self = .error(Self.text(of: failure)) }
 
     static func text(of failure: Failure) -> String {
         switch failure {

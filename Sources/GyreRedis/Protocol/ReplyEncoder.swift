@@ -1,8 +1,8 @@
 import GyreCausality
-package import NIOCore
+public import NIOCore
 
 /// The version of the Redis protocol that a client uses. It is RESP2 until the client sends `HELLO 3`.
-package enum ProtocolVersion: Int, Sendable {
+public enum ProtocolVersion: Int, Sendable {
     // The raw values are the arguments of `HELLO`, so never change them.
     /// RESP2, which every client understands.
     case two = 2
@@ -11,9 +11,9 @@ package enum ProtocolVersion: Int, Sendable {
 }
 
 /// Encodes replies in the Redis protocol directly into the output buffer of a connection.
-package enum ReplyEncoder {
+public enum ReplyEncoder {
     /// Writes `+text`.
-    package static func simple(_ text: StaticString, into out: inout ByteBuffer) {
+    public static func simple(_ text: StaticString, into out: inout ByteBuffer) {
         text.withUTF8Buffer { text in
             _ = out.writeWithUnsafeMutableBytes(minimumWritableBytes: text.count + 3) { room in
                 room[0] = UInt8(ascii: "+")
@@ -23,19 +23,19 @@ package enum ReplyEncoder {
     }
 
     /// Writes `-text`. Line breaks are replaced by spaces, because they would end the reply.
-    package static func error(_ text: String, into out: inout ByteBuffer) {
+    public static func error(_ text: String, into out: inout ByteBuffer) {
         out.writeInteger(UInt8(ascii: "-"))
         for byte in text.utf8 { out.writeInteger(byte == 13 || byte == 10 ? 32 : byte) }
         self.endLine(&out)
     }
 
     /// Writes `:number`.
-    package static func integer(_ value: Int64, into out: inout ByteBuffer) {
+    public static func integer(_ value: Int64, into out: inout ByteBuffer) {
         self.header(UInt8(ascii: ":"), value, &out)
     }
 
     /// Writes `$length`, followed by the bytes.
-    package static func bulk(_ bytes: ByteBuffer, into out: inout ByteBuffer) {
+    public static func bulk(_ bytes: ByteBuffer, into out: inout ByteBuffer) {
         bytes.withUnsafeReadableBytes { bytes in
             _ = out.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.headerBytesMax + bytes.count + 2) { room in
                 self.line(bytes, in: room, at: self.header(UInt8(ascii: "$"), Int64(bytes.count), in: room))
@@ -44,12 +44,12 @@ package enum ReplyEncoder {
     }
 
     /// Writes `$count`. The caller must then write that many bytes and CR LF.
-    package static func beginBulk(count: Int, into out: inout ByteBuffer) {
+    public static func beginBulk(count: Int, into out: inout ByteBuffer) {
         self.header(UInt8(ascii: "$"), Int64(count), &out)
     }
 
     /// Writes a null: `$-1` in RESP2, or `_` in RESP3.
-    package static func null(_ version: ProtocolVersion, into out: inout ByteBuffer) {
+    public static func null(_ version: ProtocolVersion, into out: inout ByteBuffer) {
         switch version {
         case .two: out.writeStaticString("$-1\r\n")
         case .three: out.writeStaticString("_\r\n")
@@ -57,12 +57,12 @@ package enum ReplyEncoder {
     }
 
     /// Writes `*count`. The caller must then write that many replies.
-    package static func array(count: Int, into out: inout ByteBuffer) {
+    public static func array(count: Int, into out: inout ByteBuffer) {
         self.header(UInt8(ascii: "*"), Int64(count), &out)
     }
 
     /// Writes any reply.
-    package static func write(_ reply: Reply, _ version: ProtocolVersion, into out: inout ByteBuffer) {
+    public static func write(_ reply: Reply, _ version: ProtocolVersion, into out: inout ByteBuffer) {
         switch reply {
         case .simple(let text): self.simple(text, into: &out)
         case .error(let text): self.error(text, into: &out)
@@ -115,7 +115,7 @@ package enum ReplyEncoder {
     }
 
     /// Writes CR LF.
-    package static func endLine(_ out: inout ByteBuffer) { out.writeInteger(0x0D0A as UInt16) }
+    public static func endLine(_ out: inout ByteBuffer) { out.writeInteger(0x0D0A as UInt16) }
 
     /// The size of a type byte, a sign, 19 digits and CR LF.
     private static let headerBytesMax = 23

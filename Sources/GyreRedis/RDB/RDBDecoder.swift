@@ -1,6 +1,6 @@
 import GyreCausality
 import GyreData
-package import NIOCore
+public import NIOCore
 
 /// Decodes values in the encodings of Redis and Valkey. A value that Gyre cannot store is skipped without being
 /// buffered, so that the next one can be read.
@@ -183,7 +183,7 @@ struct RDBDecoder {
 
 extension RedisValue {
     /// Decodes a `DUMP` payload: type, value, version and checksum. Throws `Unsupported` or `RDBError`.
-    package init(payload: ByteBuffer, mayBeLarge: Bool = false) throws {
+    public init(payload: ByteBuffer, mayBeLarge: Bool = false) throws {
         var decoder = try RDBDecoder(payload: payload)
         if mayBeLarge { decoder.collectionBytesMax = CollectionLimits.large.bytesMax }
         let byte = try decoder.input.byte()

@@ -1,27 +1,27 @@
 import GyreCausality
-package import NIOCore
+public import NIOCore
 
 /// Encodes values in the unpacked encodings of the oldest RDB version that can represent them. A server packs them when
 /// it loads them.
-package struct RDBEncoder {
+public struct RDBEncoder {
     /// Redis keeps the expiry of a field in 48 bits.
     private static let fieldExpiryMax: UInt64 = 1 << 48 - 1
 
     /// The encoded bytes that the caller has not removed yet.
-    package var bytes = ByteBuffer()
+    public var bytes = ByteBuffer()
     /// The lowest RDB version that can represent everything written so far.
-    package private(set) var version = RDBVersion.oldest
+    public private(set) var version = RDBVersion.oldest
     /// Whether the output depends on the target server, because a stream written so far has an element whose length
     /// older and newer servers encode differently (see `ListpackWriter`).
-    package internal(set) var isAmbiguous = false
+    public internal(set) var isAmbiguous = false
     /// The RDB version of the target server. Stream counters are omitted if it does not support them. TTLs are never
     /// omitted.
     let reader: Int
 
-    package init(for reader: Int = RDBVersion.fieldExpiry) { self.reader = reader }
+    public init(for reader: Int = RDBVersion.fieldExpiry) { self.reader = reader }
 
     /// The file header, with the lowest version that can represent the output so far. It is always nine bytes long.
-    package var header: ByteBuffer {
+    public var header: ByteBuffer {
         let name = self.version >= RDBVersion.valkey ? "VALKEY" : "REDIS"
         return ByteBuffer(string: name + String(10_000 + self.version).suffix(9 - name.count))
     }
@@ -35,20 +35,20 @@ package struct RDBEncoder {
     }
 
     /// Writes the source of a function library.
-    package mutating func add(library code: ByteBuffer) {
+    public mutating func add(library code: ByteBuffer) {
         self.version = max(self.version, RDBVersion.streamCounters)
         self.bytes.writeInteger(RDBOpcode.library.rawValue)
         self.string(code)
     }
 
     /// Selects the database of the keys that follow.
-    package mutating func select(_ database: Int) {
+    public mutating func select(_ database: Int) {
         self.bytes.writeInteger(RDBOpcode.database.rawValue)
         self.number(database)
     }
 
     /// Writes a key to a file, omitting the fields that have expired by `now`.
-    package mutating func add(_ key: ByteBuffer, _ value: RedisValue, expiry: UInt64?, at now: UInt64) {
+    public mutating func add(_ key: ByteBuffer, _ value: RedisValue, expiry: UInt64?, at now: UInt64) {
         if let counters = RDBCounters(of: value, at: now) {
             self.version = max(self.version, RDBVersion.properties)
             self.bytes.writeInteger(RDBOpcode.property.rawValue)
@@ -63,10 +63,10 @@ package struct RDBEncoder {
     }
 
     /// Writes the end marker of a file. The caller appends the checksum.
-    package mutating func end() { self.bytes.writeInteger(RDBOpcode.end.rawValue) }
+    public mutating func end() { self.bytes.writeInteger(RDBOpcode.end.rawValue) }
 
     /// Writes a value. Equal values produce equal bytes.
-    package mutating func write(_ value: RedisValue, key: ByteBuffer? = nil, at now: UInt64) {
+    public mutating func write(_ value: RedisValue, key: ByteBuffer? = nil, at now: UInt64) {
         switch value {
         case .string(let bytes):
             self.begin(.string, key)
@@ -146,7 +146,7 @@ package struct RDBEncoder {
 
 extension RedisValue {
     /// Returns the value as a `DUMP` payload.
-    package func payload(at now: UInt64) -> ByteBuffer {
+    public func payload(at now: UInt64) -> ByteBuffer {
         var encoder = RDBEncoder()
         encoder.write(self, at: now)
         return encoder.payload

@@ -1,32 +1,32 @@
 import GyreBase
 import GyreCausality
-package import NIOCore
+public import NIOCore
 
 /// The name of a key on a Redis server. Its length or database number may exceed Gyre's limits.
-package struct SourceKey: Hashable, Sendable {
-    package let database: Int
-    package let key: ByteBuffer
+public struct SourceKey: Hashable, Sendable {
+    public let database: Int
+    public let key: ByteBuffer
 
-    package init(_ database: Int, _ key: ByteBuffer) { (self.database, self.key) = (database, key) }
+    public init(_ database: Int, _ key: ByteBuffer) { (self.database, self.key) = (database, key) }
 }
 
 /// A key with its value in a file or on a server.
-package struct SourceEntry: Sendable {
+public struct SourceEntry: Sendable {
     /// Why a key's value is not available.
-    package enum Problem: Error, Sendable {
+    public enum Problem: Error, Sendable {
         case unsupported(Unsupported)
         /// The server did not return the value intact, for the given reason.
         case unreadable(String)
     }
 
-    package let key: SourceKey
+    public let key: SourceKey
     /// The value, which is nil if the key does not exist, or the reason why it is not available.
-    package let value: Result<RedisValue?, Problem>
+    public let value: Result<RedisValue?, Problem>
     /// When the key expires, in milliseconds since 1970.
-    package let expiry: UInt64?
+    public let expiry: UInt64?
 
     /// Creates an entry with the value that `read` returns. An `Unsupported` error is stored instead of being thrown.
-    package init(_ key: SourceKey, expiry: UInt64? = nil, read: () throws -> RedisValue?) rethrows {
+    public init(_ key: SourceKey, expiry: UInt64? = nil, read: () throws -> RedisValue?) rethrows {
         (self.key, self.expiry) = (key, expiry)
         var result: Result<RedisValue?, Unsupported>
         do { result = .success(try read()) } catch let reason as Unsupported { result = .failure(reason) }
@@ -38,7 +38,7 @@ package struct SourceEntry: Sendable {
     }
 
     /// A key that could not be read.
-    package init(_ key: SourceKey, unreadable reason: String) {
+    public init(_ key: SourceKey, unreadable reason: String) {
         self.key = key
         self.value = .failure(.unreadable(reason))
         self.expiry = nil
@@ -46,9 +46,9 @@ package struct SourceEntry: Sendable {
 }
 
 /// Reads an RDB file key by key. The checksum is verified only at the end of the file.
-package struct RDBFileReader {
+public struct RDBFileReader {
     /// What a file holds.
-    package enum Item {
+    public enum Item {
         case entry(SourceEntry)
         /// The source of a function library.
         case library(ByteBuffer)
@@ -62,9 +62,9 @@ package struct RDBFileReader {
     private static let endMarkBytes = 40
 
     /// What is known about the file's origin so far. It is complete at the end of the file.
-    package private(set) var origin = RDBOrigin()
+    public private(set) var origin = RDBOrigin()
     /// The databases in which collections may grow up to `CollectionLimits.large` instead of the ordinary limit.
-    package var largeDatabases: Set<Int> = []
+    public var largeDatabases: Set<Int> = []
     /// Whether the file comes from `gyre export`. Its collections are then accepted up to `Siblings.restoredBytesMax`.
     private var isUnlimited = false
     private var decoder: RDBDecoder
@@ -75,7 +75,7 @@ package struct RDBFileReader {
     private var isOver = false
 
     /// Reads the header. `more` returns the next piece of the file, and an empty one at its end.
-    package init(takesLongLists: Bool = false, more: @escaping () throws -> ByteBuffer) throws {
+    public init(takesLongLists: Bool = false, more: @escaping () throws -> ByteBuffer) throws {
         var input = RDBInput(more: more)
         let header = try input.has(9) ? String(buffer: try input.bytes(9)) : ""
         guard let name = ["REDIS", "VALKEY"].first(where: header.hasPrefix),
@@ -90,7 +90,7 @@ package struct RDBFileReader {
     }
 
     /// Returns the next item, or nil at the end of the file.
-    package mutating func next() throws -> Item? {
+    public mutating func next() throws -> Item? {
         do { return try self.read() } catch let error as RDBError {
             throw RDBError("\(error) (at byte \(self.decoder.input.offset))")
         }

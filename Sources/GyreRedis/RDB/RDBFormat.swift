@@ -1,21 +1,21 @@
-package import NIOCore
+public import NIOCore
 
 /// The RDB versions that introduced features relevant to Gyre's types.
-package enum RDBVersion {
+public enum RDBVersion {
     /// The first version with `DUMP`: Redis 2.6.
-    package static let oldest = 6
+    public static let oldest = 6
     /// Auxiliary fields: Redis 3.2.
     static let properties = 7
     /// Scores as doubles: Redis 4.
     static let scores = 8
     /// Streams: Redis 5 and 6.
-    package static let streams = 9
+    public static let streams = 9
     /// Functions, and the counters from which the lag of a consumer group is computed: Redis 7.0.
-    package static let streamCounters = 10
+    public static let streamCounters = 10
     /// TTLs of hash fields: Redis 7.4.
-    package static let fieldExpiry = 12
+    public static let fieldExpiry = 12
     /// Valkey 9. From this version on, type numbers above 21 have different meanings than in Redis.
-    package static let valkey = 80
+    public static let valkey = 80
 }
 
 /// The byte before a value, which identifies its type and encoding.
@@ -39,34 +39,34 @@ enum RDBOpcode: UInt8 {
 }
 
 /// Bytes that cannot be read as RDB.
-package struct RDBError: Error, Equatable, Sendable, CustomStringConvertible {
+public struct RDBError: Error, Equatable, Sendable, CustomStringConvertible {
     /// A human-readable description of the problem.
-    package let description: String
+    public let description: String
 
     init(_ description: String) { self.description = description }
 
     static let truncated = RDBError("the data is truncated")
     static let checksum = RDBError("the checksum does not match")
     /// The file is only the first part of an append-only file.
-    package static let appendOnly = RDBError(
+    public static let appendOnly = RDBError(
         "it is the base snapshot of an append-only file and does not contain later writes; "
             + "import from the running server, or from a file created with 'redis-cli --rdb'")
     static func damaged(_ part: String) -> RDBError { RDBError("\(part) is damaged") }
 }
 
 /// The checksum of RDB: CRC-64 with the Jones polynomial, reflected.
-package struct CRC64: Sendable {
+public struct CRC64: Sendable {
     private static let table: [UInt64] = (0..<256).map { (byte: UInt64) in
         (0..<8).reduce(byte) { (sum: UInt64, _: Int) in sum & 1 == 0 ? sum >> 1 : sum >> 1 ^ 0x95AC_9329_AC4B_C9B5 }
     }
 
     /// The checksum of all bytes added so far.
-    package private(set) var value: UInt64 = 0
+    public private(set) var value: UInt64 = 0
 
-    package init(_ bytes: ByteBuffer = ByteBuffer()) { self.add(bytes) }
+    public init(_ bytes: ByteBuffer = ByteBuffer()) { self.add(bytes) }
 
     /// Adds bytes to the checksum.
-    package mutating func add(_ bytes: ByteBuffer) {
+    public mutating func add(_ bytes: ByteBuffer) {
         var sum = self.value
         Self.table.withUnsafeBufferPointer { table in
             bytes.withUnsafeReadableBytes { bytes in

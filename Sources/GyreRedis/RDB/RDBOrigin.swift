@@ -1,11 +1,11 @@
-package import NIOCore
+public import NIOCore
 
 /// What an RDB file reveals about the server that wrote it.
-package struct RDBOrigin: Sendable {
+public struct RDBOrigin: Sendable {
     /// The database that is selected at the start of the replication stream that follows this snapshot.
-    package private(set) var streamDatabase: Int?
+    public private(set) var streamDatabase: Int?
     /// Whether the file has the slot information that a node of a Redis Cluster writes.
-    package private(set) var isShard = false
+    public private(set) var isShard = false
     /// Whether the file is the first part of an append-only file, which has all later writes elsewhere.
     private(set) var isAppendOnlyBase = false
     private var hasProperties = false
@@ -13,10 +13,10 @@ package struct RDBOrigin: Sendable {
     private var marksShards = false
     private var hasSeveralDatabases = false
 
-    package init() {}
+    public init() {}
 
     /// Reads the properties at the start of a file, from its first few KiB.
-    package init(head: ByteBuffer) {
+    public init(head: ByteBuffer) {
         var rest = head
         // Ignore errors, because `head` is only the start of the file. The properties before the error are valid.
         var reader = try? RDBFileReader { rest.readSlice(length: rest.readableBytes) ?? ByteBuffer() }
@@ -25,11 +25,11 @@ package struct RDBOrigin: Sendable {
     }
 
     /// Whether `gyre export` wrote the file. It does not describe a server, whereas Redis and Valkey always do.
-    package var isGyreExport: Bool { !self.hasProperties }
+    public var isGyreExport: Bool { !self.hasProperties }
 
     /// Whether the file proves that it has whole databases, and not one shard's part of them.
     /// Before Redis 7.4 and Valkey 8 a shard's file looks like any other, but a cluster of those versions has only database 0.
-    package var hasWholeDatabases: Bool {
+    public var hasWholeDatabases: Bool {
         !self.isShard && (self.isGyreExport || self.marksShards || self.hasSeveralDatabases)
     }
 

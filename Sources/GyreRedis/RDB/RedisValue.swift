@@ -1,15 +1,15 @@
 import GyreBase
-package import GyreCausality
-package import GyreData
-package import NIOCore
+public import GyreCausality
+public import GyreData
+public import NIOCore
 
 /// The complete value of a key.
-package enum RedisValue: Sendable {
+public enum RedisValue: Sendable {
     case string(ByteBuffer)
     indirect case collection(Collection)
 
     /// Reads the value of a key. Returns nil if the key does not exist.
-    package init?(_ key: inout KeyState) throws(KeyError) {
+    public init?(_ key: inout KeyState) throws(KeyError) {
         if let kind = key.kind, key.exists {
             self = .collection(try key.collection(kind))
         } else if key.exists, let bytes = try key.string() {
@@ -20,7 +20,7 @@ package enum RedisValue: Sendable {
     }
 
     /// The approximate stored size.
-    package var bytes: Int {
+    public var bytes: Int {
         switch self {
         case .string(let bytes): bytes.readableBytes
         case .collection(let members): members.bytes
@@ -28,7 +28,7 @@ package enum RedisValue: Sendable {
     }
 
     /// Returns the expiries of the hash fields that expire after `now`.
-    package func fieldExpiries(after now: UInt64) -> [UInt64] {
+    public func fieldExpiries(after now: UInt64) -> [UInt64] {
         guard case .collection(let hash) = self, hash.kind == .hash, hash.count(at: .max) < hash.count(at: 0) else {
             return []
         }
@@ -37,7 +37,7 @@ package enum RedisValue: Sendable {
 }
 
 /// Why Gyre cannot hold a key that Redis can.
-package enum Unsupported: Error, Equatable, Sendable, CustomStringConvertible {
+public enum Unsupported: Error, Equatable, Sendable, CustomStringConvertible {
     case tooLarge
     /// A type of a module, or one that only Redis has.
     case type(String)
@@ -45,7 +45,7 @@ package enum Unsupported: Error, Equatable, Sendable, CustomStringConvertible {
     case database
 
     /// A human-readable reason.
-    package var description: String {
+    public var description: String {
         switch self {
         case .tooLarge:
             "the value is too large: the limit is \(KeyState.valueBytesMax >> 20) MiB for a string, "

@@ -1,18 +1,18 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import GyreData
-package import NIOCore
+public import GyreData
+public import NIOCore
 
 /// All function libraries of a cluster. They are stored in one hash, so that a change is atomic and changes to
 /// different libraries merge.
 ///
 /// Each library is stored in the field with its name. For each function, the field `:NAME` holds the name of its
 /// library.
-package struct FunctionCatalog: Sendable {
+public struct FunctionCatalog: Sendable {
     /// The catalog's bucket, which clients cannot `SELECT`.
     static let bucket = ByteBuffer(string: "redis:functions")
     /// The key of the hash.
-    package static let name: ObjectName = {
+    public static let name: ObjectName = {
         guard let name = try? ObjectName(bucket: Self.bucket, key: ByteBuffer(string: "libraries")) else {
             preconditionFailure("the name is within the limits")
         }
@@ -23,10 +23,10 @@ package struct FunctionCatalog: Sendable {
     private let fields: Collection
 
     /// Reads the catalog from its key.
-    package init(_ key: inout KeyState) throws(KeyError) { self.fields = try key.collection(.hash, byName: true) }
+    public init(_ key: inout KeyState) throws(KeyError) { self.fields = try key.collection(.hash, byName: true) }
 
     /// The texts of all libraries.
-    package func texts() throws -> [ByteBuffer] { try self.libraries().map(\.code) }
+    public func texts() throws -> [ByteBuffer] { try self.libraries().map(\.code) }
 
     func libraries() throws -> [FunctionLibrary] {
         var fields = self.fields

@@ -1,16 +1,16 @@
-package import GyreData
-package import NIOCore
+public import GyreData
+public import NIOCore
 
 /// A function library that `gyre import` stores directly in the `FunctionCatalog`, without a Redis connection.
-package struct ImportedLibrary: Sendable {
+public struct ImportedLibrary: Sendable {
     private let library: FunctionLibrary
 
-    package var name: ByteBuffer { self.library.name }
+    public var name: ByteBuffer { self.library.name }
     /// The whole text, with its `#!` line.
-    package var code: ByteBuffer { self.library.code }
+    public var code: ByteBuffer { self.library.code }
 
     /// Checks a library as `FUNCTION LOAD` does. `compile` runs it in a script process, which finds its functions.
-    package init(
+    public init(
         _ code: ByteBuffer, hash: (ByteBuffer) -> String, compile: (ScriptSource) -> Reply?
     ) throws(ReplyError) {
         var library = try FunctionLibrary(code, hash: hash)
@@ -27,10 +27,10 @@ package struct ImportedLibrary: Sendable {
     }
 
     /// The text of the library with the same name in the catalog `key`, or nil if there is none.
-    package func storedCode(in key: inout KeyState) throws -> ByteBuffer? {
+    public func storedCode(in key: inout KeyState) throws -> ByteBuffer? {
         try FunctionCatalog(&key).library(self.name)?.code
     }
 
     /// Adds or replaces this library in the catalog `key`. Throws if another library has one of its functions.
-    package func add(to key: inout KeyState) throws { try FunctionCatalog.add([self.library], to: &key) }
+    public func add(to key: inout KeyState) throws { try FunctionCatalog.add([self.library], to: &key) }
 }

@@ -1,9 +1,9 @@
 import GyreBase
 import GyreMessages
-package import NIOCore
+public import NIOCore
 
 /// One `EVAL` or `FCALL` invocation.
-package struct Script: Sendable {
+public struct Script: Sendable {
     /// The meaning of the command's first argument.
     enum Kind { case body, hash, function }
 
@@ -31,16 +31,16 @@ package struct Script: Sendable {
     }
 
     /// The error of a script that `SCRIPT KILL` has stopped.
-    package static let killed = "ERR Script killed by user with SCRIPT KILL; it has changed nothing"
+    public static let killed = "ERR Script killed by user with SCRIPT KILL; it has changed nothing"
 
     let text: Text
     let fate = Fate()
     /// `KEYS`.
-    package let keys: [ByteBuffer]
+    public let keys: [ByteBuffer]
     /// `ARGV`.
-    package let arguments: [ByteBuffer]
+    public let arguments: [ByteBuffer]
     /// The protocol version of the client.
-    package let version: ProtocolVersion
+    public let version: ProtocolVersion
     /// The bucket of the client's database.
     let bucket: ByteBuffer
     let isReadOnly: Bool
@@ -79,22 +79,22 @@ package struct Script: Sendable {
 }
 
 /// The text of a script, with its `#!lua` line parsed.
-package struct ScriptSource: Sendable {
+public struct ScriptSource: Sendable {
     /// Flags that are ignored, because they describe what Gyre always does or concern only Redis Cluster.
     private static let idleFlags: [Substring] = ["allow-stale", "no-cluster", "allow-cross-slot-keys"]
     private static let lineBytesMax = 1_024
 
     /// The SHA-1 of the whole text, in hexadecimal.
-    package let hash: String
+    public let hash: String
     /// The code to compile. It keeps the line break of the `#!` line, so that errors have the right line numbers.
-    package private(set) var code: ByteBuffer
+    public private(set) var code: ByteBuffer
     /// Whether the `#!` line allows writes, or nil if there is no such line.
     private(set) var writes: Bool?
     /// Whether the script has the flag `allow-oom`, which lets all its commands run on a full disk.
     private(set) var allowsOOM = false
     /// For a library, the name of the function to call, which is empty if the library is only being loaded. Nil for a
     /// script.
-    package private(set) var function: ByteBuffer?
+    public private(set) var function: ByteBuffer?
 
     static func firstLine(of body: ByteBuffer) -> (words: [Substring], end: Int)? {
         let bytes = body.readableBytesView.prefix(Self.lineBytesMax)

@@ -1,6 +1,6 @@
-package import GyreBase
+public import GyreBase
 import GyreData
-package import GyreMessages
+public import GyreMessages
 import NIOCore
 
 /// Consecutive scripts of one transaction, which the host runs one after the other without returning to the node's
@@ -10,7 +10,7 @@ import NIOCore
 /// scripts that have not run are then part of the next sequence.
 ///
 /// `@unchecked Sendable`: it is handed to one thread, and back when that thread is done with it.
-package final class ScriptSequence: @unchecked Sendable {
+public final class ScriptSequence: @unchecked Sendable {
     /// The result of one script.
     struct Outcome {
         /// The reply, or the reason why the transaction must be abandoned.
@@ -32,7 +32,7 @@ package final class ScriptSequence: @unchecked Sendable {
     private static let absentKeysMax = 1_024
 
     /// The user that runs the scripts.
-    package let user: UserName?
+    public let user: UserName?
     private let rights: (any Rights)?
     private let isMonitored: Bool
     private let mayAssumeAbsentKeys: Bool
@@ -98,7 +98,7 @@ package final class ScriptSequence: @unchecked Sendable {
 
     /// The hash of the sequence's only script, if the host may run that together with other scripts and `interrupt` it.
     /// Valid until the first call of `next`.
-    package var sharableHash: String? {
+    public var sharableHash: String? {
         guard self.scripts.count == 1, self.scripts.first?.fate.wasInterrupted == false,
             case .success(let source) = self.sources.first
         else { return nil }
@@ -106,10 +106,10 @@ package final class ScriptSequence: @unchecked Sendable {
     }
 
     /// Whether `next` may start another script.
-    package var hasNext: Bool { self.mayContinue && !self.scripts.isEmpty }
+    public var hasNext: Bool { self.mayContinue && !self.scripts.isEmpty }
 
     /// Ends the sequence without a result, in place of `finish`. The transaction then runs again from its beginning.
-    package func interrupt(_ session: ScriptSession) {
+    public func interrupt(_ session: ScriptSession) {
         swap(&session.transaction, &self.transaction)
         session.script.fate.wasInterrupted = true
         self.isInterrupted = true
@@ -117,7 +117,7 @@ package final class ScriptSequence: @unchecked Sendable {
     }
 
     /// Starts the next script; nil if the sequence must return to the event loop.
-    package func next() -> ScriptSession? {
+    public func next() -> ScriptSession? {
         while self.mayContinue, let script = self.scripts.popFirst(), let found = self.sources.popFirst() {
             switch found {
             case .failure(let error):
@@ -140,7 +140,7 @@ package final class ScriptSequence: @unchecked Sendable {
     }
 
     /// Records how the script that `next` returned has ended. `elapsed` is the time since the first script started.
-    package func finish(_ session: ScriptSession, with result: Result<Reply, ReplyError>, elapsed: TimeSpan) {
+    public func finish(_ session: ScriptSession, with result: Result<Reply, ReplyError>, elapsed: TimeSpan) {
         swap(&session.transaction, &self.transaction)
         self.absentKeys += session.absentKeys
         var outcome = Outcome(result: result, bytes: 0)

@@ -1,11 +1,11 @@
-package import GyreBase
+public import GyreBase
 import GyreCausality
-package import GyreData
-package import GyreMessages
-package import NIOCore
+public import GyreData
+public import GyreMessages
+public import NIOCore
 
 /// The interface to the node for a script that runs on another thread. Each call blocks until it has its result.
-package protocol ScriptWorld {
+public protocol ScriptWorld {
     var clusterTime: WallTime { get }
     /// Whether the node owns a key, and its own store has no record of it, not even a tombstone.
     func lacksRecord(of name: ObjectName) -> Bool
@@ -23,18 +23,18 @@ package protocol ScriptWorld {
 /// the script has ended, so a script that is stopped has changed nothing.
 ///
 /// `@unchecked Sendable`: it is handed to one thread, and back when that thread is done with it.
-package final class ScriptSession: @unchecked Sendable {
+public final class ScriptSession: @unchecked Sendable {
     /// The limit on each reply that a script receives, and on the total size of the messages that it publishes.
     private static let bytesMax = 64 << 20
     private static let unknown = "ERR Unknown Redis command called from script"
     private static let notAllowed = "ERR This Redis command is not allowed from script"
 
-    package let script: Script
-    package let source: ScriptSource
+    public let script: Script
+    public let source: ScriptSource
     /// The user that runs the script.
-    package let user: UserName?
+    public let user: UserName?
     /// The transaction, with the changes that the script's commands have made so far.
-    package var transaction = Transaction(at: WallTime(milliseconds: 0))
+    public var transaction = Transaction(at: WallTime(milliseconds: 0))
     private let rights: (any Rights)?
     /// The bucket of the database that the script has selected.
     private var bucket: ByteBuffer
@@ -103,7 +103,7 @@ package final class ScriptSession: @unchecked Sendable {
     }
 
     /// Runs a command that the script has called. Returns nil if the script must stop.
-    package func call(_ arguments: Arguments, in world: some ScriptWorld) -> Reply? {
+    public func call(_ arguments: Arguments, in world: some ScriptWorld) -> Reply? {
         guard self.stop == nil else { return nil }
         let command = arguments.keyword(0).flatMap(CommandTable.find)
         let reply: Reply
@@ -118,7 +118,7 @@ package final class ScriptSession: @unchecked Sendable {
     }
 
     /// Implements `redis.acl_check_cmd`, which reports whether the user may run a command.
-    package func check(_ arguments: Arguments) -> Reply {
+    public func check(_ arguments: Arguments) -> Reply {
         guard let command = arguments.keyword(0).flatMap(CommandTable.find), command.accepts(arguments.count) else {
             return .error("ERR Invalid command passed to redis.acl_check_cmd()")
         }
@@ -143,7 +143,7 @@ package final class ScriptSession: @unchecked Sendable {
     }
 
     /// The keys that a command would have to read first.
-    package func missingKeys(of arguments: Arguments) -> [ObjectName] {
+    public func missingKeys(of arguments: Arguments) -> [ObjectName] {
         guard let command = arguments.keyword(0).flatMap(CommandTable.find), command.accepts(arguments.count),
             let names = try? command.names(arguments, in: self.bucket)
         else { return [] }
@@ -159,7 +159,7 @@ package final class ScriptSession: @unchecked Sendable {
 
     /// Adds keys to the transaction as absent without reading them, which avoids waiting for the event loop. Returns
     /// false and adds none if any of them may exist or the limit is reached. See `Execution.mayAssumeAbsentKeys`.
-    package func assumeAbsent(_ names: [ObjectName], in world: some ScriptWorld) -> Bool {
+    public func assumeAbsent(_ names: [ObjectName], in world: some ScriptWorld) -> Bool {
         // Never assume that a list segment is absent, because segments are not locked or validated.
         guard self.absentKeys.count + names.count <= self.absentKeysMax,
             names.allSatisfy({ $0.bucket != SegmentID.bucket && world.lacksRecord(of: $0) })

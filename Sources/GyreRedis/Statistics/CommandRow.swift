@@ -1,7 +1,7 @@
 import NIOCore
 
 /// The position of a command or subcommand in the statistics.
-package struct CommandRow: Equatable, Sendable {
+public struct CommandRow: Equatable, Sendable {
     let index: Int
 
     /// The subcommands that are counted separately. Any other subcommand is counted under the name of its command, so

@@ -3,7 +3,7 @@ import GyreBase
 /// The statistics in the formats of Redis, which monitoring tools parse.
 extension CommandStatistics {
     /// The lines of `INFO commandstats`.
-    package var commandLines: [String] {
+    public var commandLines: [String] {
         zip(CommandRow.names, self.rows).compactMap { name, figures in
             let calls = figures.latencies.count
             guard calls > 0 || figures.rejected > 0 else { return nil }
@@ -17,7 +17,7 @@ extension CommandStatistics {
     }
 
     /// The lines of `INFO latencystats`.
-    package var latencyLines: [String] {
+    public var latencyLines: [String] {
         zip(CommandRow.names, self.rows).compactMap { name, figures in
             guard figures.latencies.count > 0 else { return nil }
             func quantile(_ perMille: UInt64) -> String {
@@ -28,7 +28,7 @@ extension CommandStatistics {
     }
 
     /// The lines of `INFO errorstats`.
-    package var errorLines: [String] { self.errors.map { "errorstat_\($0.code):count=\($0.count)" } }
+    public var errorLines: [String] { self.errors.map { "errorstat_\($0.code):count=\($0.count)" } }
 
     /// `LATENCY HISTOGRAM [command …]`. The name of a command includes its subcommands.
     func histograms(_ arguments: Arguments) -> Reply {

@@ -1,10 +1,10 @@
-package import GyreBase
+public import GyreBase
 import NIOCore
 
 /// How often the Redis clients of one node have run each command, and how long that took.
 ///
 /// Counting a successful call indexes an array. Only the first call of each command allocates, for its histogram.
-package final class CommandStatistics {
+public final class CommandStatistics {
     /// The figures of one command or subcommand.
     struct Figures {
         /// One sample for each call.
@@ -27,10 +27,10 @@ package final class CommandStatistics {
     /// The number of `-OVERLOADED` replies. It is not in `errorsByCode`, because refusing commands must be cheap.
     private var overloadedCount: UInt64 = 0
     /// All error replies, including those whose codes exceed the limit.
-    package private(set) var errorCount: UInt64 = 0
+    public private(set) var errorCount: UInt64 = 0
 
     /// Counts a call that has ended with this reply.
-    package func count(_ row: CommandRow, _ reply: Reply, took span: TimeSpan) {
+    public func count(_ row: CommandRow, _ reply: Reply, took span: TimeSpan) {
         self.rows[row.index].latencies.record(span)
         guard reply.isErrorForClient else { return }
         self.rows[row.index].failed &+= 1
@@ -62,7 +62,7 @@ package final class CommandStatistics {
     }
 
     /// `CONFIG RESETSTAT`.
-    package func reset() {
+    public func reset() {
         self.rows = [Figures](repeating: Figures(), count: self.rows.count)
         self.errorsByCode = [:]
         self.overloadedCount = 0
@@ -138,7 +138,7 @@ extension Reply {
 }
 
 extension Client {
-    package var statistics: CommandStatistics { self.service.statistics }
+    public var statistics: CommandStatistics { self.service.statistics }
 
     /// Counts the command that is being dispatched, if it has ended without waiting and is not counted yet.
     func countImmediateCall(_ reply: Reply) {

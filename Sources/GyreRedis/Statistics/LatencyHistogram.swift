@@ -1,22 +1,22 @@
-package import GyreBase
+public import GyreBase
 
 /// A histogram of latencies from 1 µs to 68 s, with buckets that are at most 6.25 % wide. Recording does not allocate.
 ///
 /// As in HdrHistogram, each power of two of microseconds has linear buckets. There are sixteen, which gives about one
 /// and a half significant digits.
-package struct LatencyHistogram: Sendable {
+public struct LatencyHistogram: Sendable {
     private static let stepsBits = 4
     private static let powers = 23
     private var counts: [UInt64]
     /// The number of recorded latencies.
-    package private(set) var count: UInt64 = 0
+    public private(set) var count: UInt64 = 0
     /// The sum of all latencies in microseconds. It wraps on overflow.
     private(set) var sumMicroseconds: UInt64 = 0
 
-    package init() { self.counts = [UInt64](repeating: 0, count: (Self.powers + 1) << Self.stepsBits) }
+    public init() { self.counts = [UInt64](repeating: 0, count: (Self.powers + 1) << Self.stepsBits) }
 
     /// Records a latency the given number of times.
-    package mutating func record(_ span: TimeSpan, times: UInt64 = 1) {
+    public mutating func record(_ span: TimeSpan, times: UInt64 = 1) {
         let microseconds = UInt64(clamping: span.nanoseconds / 1_000)
         self.counts[Self.bucket(of: microseconds)] &+= times
         self.count &+= times
@@ -25,7 +25,7 @@ package struct LatencyHistogram: Sendable {
 
     /// Returns the upper bound in microseconds of the bucket that contains the quantile `perMille` / 1,000, or 0 if the
     /// histogram is empty.
-    package func quantileMicroseconds(perMille: UInt64) -> UInt64 {
+    public func quantileMicroseconds(perMille: UInt64) -> UInt64 {
         guard self.count > 0 else { return 0 }
         let rank = max(1, (self.count * perMille + 999) / 1_000)
         var seen: UInt64 = 0
@@ -36,14 +36,14 @@ package struct LatencyHistogram: Sendable {
         return Self.upperBound(of: self.counts.count - 1)
     }
 
-    package mutating func reset() {
+    public mutating func reset() {
         for index in self.counts.indices { self.counts[index] = 0 }
         self.count = 0
         self.sumMicroseconds = 0
     }
 
     /// Adds the counts of another histogram.
-    package mutating func merge(_ other: LatencyHistogram) {
+    public mutating func merge(_ other: LatencyHistogram) {
         guard other.count > 0 else { return }
         for index in self.counts.indices { self.counts[index] &+= other.counts[index] }
         self.count &+= other.count
@@ -51,7 +51,7 @@ package struct LatencyHistogram: Sendable {
     }
 
     /// The histogram with one bucket per power of two of microseconds, for export.
-    package var powers: PowerHistogram {
+    public var powers: PowerHistogram {
         var powers = PowerHistogram()
         // Add 1 to each upper bound, because latencies were rounded down to whole microseconds.
         for (index, count) in self.counts.enumerated() where count > 0 {

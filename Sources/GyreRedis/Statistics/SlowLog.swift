@@ -1,12 +1,12 @@
-package import GyreBase
+public import GyreBase
 import GyreData
-package import NIOCore
+public import NIOCore
 
 /// The entries of `SLOWLOG` on one node.
 ///
 /// By default these are the node's slow requests, which do not name their keys. After an administrator has set
 /// `slowlog-log-slower-than`, they are Redis commands with their arguments.
-package final class SlowLog {
+public final class SlowLog {
     /// A command whose duration is not known yet.
     typealias Candidate = (command: Command, arguments: Arguments)
 
@@ -27,18 +27,18 @@ package final class SlowLog {
     private static let wordBytesMax = 128
 
     /// `slowlog-log-slower-than`; nil until it is set. With -1, nothing is recorded.
-    package internal(set) var thresholdMicroseconds: Int64? {
+    public internal(set) var thresholdMicroseconds: Int64? {
         didSet { self.recordsCommands = (self.thresholdMicroseconds ?? -1) >= 0 }
     }
     /// `slowlog-max-len`.
-    package internal(set) var lengthMax = 128 { didSet { self.trim() } }
+    public internal(set) var lengthMax = 128 { didSet { self.trim() } }
     /// Whether commands are compared with the threshold. Every command reads this flag.
     private(set) var recordsCommands = false
     private var entries = CircularBuffer<Entry>()
     private var lastID = 0
 
     /// Records a slow request of the node, unless a threshold for commands is set.
-    package func note(request words: [ByteBuffer], took duration: TimeSpan, at now: WallTime) {
+    public func note(request words: [ByteBuffer], took duration: TimeSpan, at now: WallTime) {
         guard self.thresholdMicroseconds == nil else { return }
         self.append(Entry(id: self.lastID + 1, time: now, duration: duration, words: words, isPrivate: false))
     }

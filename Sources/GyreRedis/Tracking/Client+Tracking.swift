@@ -6,13 +6,13 @@ import NIOCore
 /// The commands of client-side caching.
 extension Client {
     /// The tracking letters among the client's flags in `CLIENT LIST`.
-    package var trackingFlags: String {
+    public var trackingFlags: String {
         guard let tracker = self.tracker else { return "" }
         return "t" + (tracker.isRedirectBroken ? "R" : "") + (tracker.options.mode == .broadcast ? "B" : "")
     }
 
     /// The ID of the client that receives the invalidations: 0 for this client, or -1 if tracking is off.
-    package var trackingRedirect: Int64 { self.tracker.map { Int64(clamping: $0.options.redirect ?? 0) } ?? -1 }
+    public var trackingRedirect: Int64 { self.tracker.map { Int64(clamping: $0.options.redirect ?? 0) } ?? -1 }
 
     /// A new collector for the keys of the current command, or nil if tracking does not need them.
     var trackedCall: TrackedCall? {

@@ -1,5 +1,5 @@
 /// Distinct objects in the order of their insertion. Inserting and removing take amortized constant time.
-package struct OrderedObjectSet<Element: AnyObject>: Sequence {
+public struct OrderedObjectSet<Element: AnyObject>: Sequence {
     /// Up to this many slots are searched without an index.
     private static var searchedMax: Int { 8 }
 
@@ -10,25 +10,25 @@ package struct OrderedObjectSet<Element: AnyObject>: Sequence {
     /// The slot of each object. Most sets never need this index, so it is built only when a removal needs it.
     private var places: [ObjectIdentifier: Int]?
     /// The number of objects.
-    package private(set) var count = 0
+    public private(set) var count = 0
 
     /// Creates an empty set.
-    package init() {}
+    public init() {}
 
     /// Whether the set has no objects.
-    package var isEmpty: Bool { self.count == 0 }
+    public var isEmpty: Bool { self.count == 0 }
     /// The object that was inserted first.
-    package var first: Element? { self.isEmpty ? nil : self.slots[self.start] }
+    public var first: Element? { self.isEmpty ? nil : self.slots[self.start] }
 
     /// Adds an object, which must not be in the set.
-    package mutating func append(_ element: Element) {
+    public mutating func append(_ element: Element) {
         self.places?[ObjectIdentifier(element)] = self.slots.count
         self.slots.append(element)
         self.count += 1
     }
 
     /// Removes an object if it is in the set.
-    package mutating func remove(_ element: Element) {
+    public mutating func remove(_ element: Element) {
         guard let place = self.takePlace(of: element) else { return }
         self.slots[place] = nil
         self.count -= 1
@@ -52,7 +52,7 @@ package struct OrderedObjectSet<Element: AnyObject>: Sequence {
     }
 
     /// Iterates over the objects that are in the set now.
-    package func makeIterator() -> some IteratorProtocol<Element> {
+    public func makeIterator() -> some IteratorProtocol<Element> {
         self.slots[self.start...].lazy.compactMap { $0 }.makeIterator()
     }
 }

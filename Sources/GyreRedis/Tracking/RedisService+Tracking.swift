@@ -1,10 +1,10 @@
-package import GyreBase
+public import GyreBase
 import NIOCore
 
 /// The interface of client-side caching for the server process.
 extension RedisService {
     /// Reports that this node's disk has stored a change to a key, whose record now has `digest`.
-    package func onStored(_ name: ObjectName, digest: UInt64, unindexedExpiry: WallTime?) {
+    public func onStored(_ name: ObjectName, digest: UInt64, unindexedExpiry: WallTime?) {
         self.changeReporter.report(.stored(name, digest: digest))
         guard let expiry = unindexedExpiry, Database.buckets.contains(name.bucket) else { return }
         self.changeReporter.scheduleExpiry(of: name, at: expiry.milliseconds)
@@ -12,16 +12,16 @@ extension RedisService {
 
     /// Handles a change to a user's rights or to the access mode. A client in `BCAST` mode may have cached keys whose
     /// changes it no longer receives.
-    package func onRightsChange() { self.tracking.resetBroadcasts() }
+    public func onRightsChange() { self.tracking.resetBroadcasts() }
 
     /// `tracking_clients` of `INFO`.
-    package var trackingClientCount: Int { self.tracking.trackers.count }
+    public var trackingClientCount: Int { self.tracking.trackers.count }
 
     /// `tracking-table-max-keys`.
-    package var trackingKeysMax: Int { self.tracking.table.keysMax }
+    public var trackingKeysMax: Int { self.tracking.table.keysMax }
 
     /// The lines about tracking in the section `stats` of `INFO`.
-    package var trackingStats: [String] {
+    public var trackingStats: [String] {
         [
             "tracking_total_keys:\(self.tracking.table.keyCount)",
             "tracking_total_items:\(self.tracking.table.itemCount)",

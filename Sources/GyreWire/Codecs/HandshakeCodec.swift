@@ -9,7 +9,7 @@ import NIOCore
 extension WireLimits {
     /// The newest protocol version that this code supports. `Hello` carries it, and a connection uses the lower version
     /// of its two sides.
-    package static let protocolVersion = FormatVersion.current.rawValue
+    public static let protocolVersion = FormatVersion.current.rawValue
 }
 
 /// The role on the wire, by type:

@@ -1,5 +1,5 @@
-package import GyreBase
-package import GyreMembership
+public import GyreBase
+public import GyreMembership
 import NIOCore
 
 extension PeerAddress {
@@ -27,7 +27,7 @@ extension MemberRecord {
     ///
     /// The fields are node, name, address, zone, weight (varint), state, record version (varint), incarnation (varint),
     /// liveness, software version and labels.
-    package func encode(into buffer: inout ByteWriter) throws(DecodeError) {
+    public func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         do { _ = try self.validated() } catch { throw .invalid(field: "member record") }
         buffer.writeInteger(self.node.rawValue)
         buffer.writeCounted(self.name)
@@ -47,7 +47,7 @@ extension MemberRecord {
     }
 
     /// Reads what `encode` wrote; refuses a record that is not within its limits.
-    package init(decoding buffer: inout ByteReader) throws(DecodeError) {
+    public init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let node = try buffer.readNode()
         let name = try buffer.readCountedString(bytesMax: Self.nameBytesMax)
         let address = try PeerAddress(decoding: &buffer)
@@ -77,13 +77,13 @@ extension MemberRecord {
     }
 
     /// Appends a list of records, its count first.
-    package static func encode(_ records: [MemberRecord], into buffer: inout ByteWriter) throws(DecodeError) {
+    public static func encode(_ records: [MemberRecord], into buffer: inout ByteWriter) throws(DecodeError) {
         try buffer.writeCount(records.count, countMax: WireLimits.membersMax)
         for record in records { try record.encode(into: &buffer) }
     }
 
     /// Reads what `encode(_:into:)` wrote.
-    package static func list(decoding buffer: inout ByteReader) throws(DecodeError) -> [MemberRecord] {
+    public static func list(decoding buffer: inout ByteReader) throws(DecodeError) -> [MemberRecord] {
         let count = try buffer.readCount(
             countMax: WireLimits.membersMax, elementBytesMin: Self.encodedBytesMin
         )

@@ -1,7 +1,7 @@
 import GyreBase
 import GyreCausality
 import GyreMembership
-package import GyreMessages
+public import GyreMessages
 import NIOCore
 
 /// The payloads by frame kind, in the notation of docs/internals/wire.md:
@@ -56,7 +56,7 @@ import NIOCore
 ///   that begins at the mark's length. With any other mark, the answer has only the entries after it, or none.
 extension PeerMessage {
     /// The kind of frame that carries the message.
-    package var kind: FrameKind {
+    public var kind: FrameKind {
         switch self {
         case .replicate: .replicate
         case .replicated: .replicated

@@ -1,5 +1,5 @@
 import GyreBase
-package import GyreMessages
+public import GyreMessages
 import NIOCore
 
 /// One message on a connection. Its buffers are slices of the received bytes.
@@ -12,7 +12,7 @@ import NIOCore
 /// - 0x11 client response: u64 tag, response
 /// - 0x12 restore request: as 0x10, for a put with flag 32
 /// - 0x43 batch: see `MessageBatch`
-package enum Frame: Hashable, Sendable {
+public enum Frame: Hashable, Sendable {
     /// The first frame, sent by the side that opened the connection.
     case hello(Hello)
     /// The answer to `hello`.

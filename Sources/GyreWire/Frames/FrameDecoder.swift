@@ -1,5 +1,5 @@
 import GyreBase
-package import NIOCore
+public import NIOCore
 
 /// Splits a stream of bytes into frames. Call `append` with the received bytes, then call `next` until it returns nil.
 ///
@@ -9,7 +9,7 @@ package import NIOCore
 /// It buffers at most one unfinished frame and the bytes of one further `append`. Its cost is linear in the number of
 /// bytes, however they are split. Each decoder belongs to one connection. The buffers in a frame share their storage
 /// with the received bytes.
-package struct FrameDecoder {
+public struct FrameDecoder {
     /// A payload of at least this size is checksummed while it arrives, so that no single call reads or copies all of it.
     private static let longPayloadBytes = 4 << 20
     /// Extra buffer capacity after a long frame, for the following bytes that arrive in the same read as its end.
@@ -20,19 +20,19 @@ package struct FrameDecoder {
     private var runningHash: RunningHash?
     private var failure: WireError?
     /// Whether only handshake frames are accepted.
-    package private(set) var isInHandshake: Bool
+    public private(set) var isInHandshake: Bool
 
     /// Creates a decoder for a new connection. Simulated nodes pass `handshakeDone` to skip the handshake.
-    package init(handshakeDone: Bool = false) { self.isInHandshake = !handshakeDone }
+    public init(handshakeDone: Bool = false) { self.isInHandshake = !handshakeDone }
 
     /// Ends the handshake. From now on, all frames except handshake frames are accepted.
-    package mutating func completeHandshake() { self.isInHandshake = false }
+    public mutating func completeHandshake() { self.isInHandshake = false }
 
     /// The number of buffered bytes that have not been decoded yet.
-    package var pendingBytes: Int { self.pending.readableBytes }
+    public var pendingBytes: Int { self.pending.readableBytes }
 
     /// Adds received bytes. If no frame is unfinished, the buffer is retained without copying.
-    package mutating func append(_ bytes: ByteBuffer) {
+    public mutating func append(_ bytes: ByteBuffer) {
         guard self.failure == nil else { return }
         guard self.pending.readableBytes > 0 else {
             self.pending = bytes
@@ -49,7 +49,7 @@ package struct FrameDecoder {
     }
 
     /// Returns the next complete frame, or nil if more bytes are needed. After an error, every call throws that error.
-    package mutating func next() throws(WireError) -> Frame? {
+    public mutating func next() throws(WireError) -> Frame? {
         if let failure = self.failure { throw failure }
         do throws(WireError) {
             return try self.readFrame()

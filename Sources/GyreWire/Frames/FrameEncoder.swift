@@ -1,24 +1,24 @@
 import GyreBase
-package import GyreMessages
-package import NIOCore
+public import GyreMessages
+public import NIOCore
 
 /// Appends messages to a buffer as frames, so that many can be sent in one write.
 ///
 /// If a frame exceeds its limit, or has a field that the receiver would refuse, encoding throws a typed error and
 /// leaves the buffer unchanged. The functions have no state, and are thread-safe.
-package enum FrameEncoder {
+public enum FrameEncoder {
     /// Appends the frame that opens a handshake.
-    package static func encode(_ hello: Hello, into buffer: inout ByteBuffer) throws(WireError) {
+    public static func encode(_ hello: Hello, into buffer: inout ByteBuffer) throws(WireError) {
         try Self.append(.hello, to: &buffer) { out throws(DecodeError) in try hello.encode(into: &out) }
     }
 
     /// Appends the reply to a handshake.
-    package static func encode(_ reply: HelloReply, into buffer: inout ByteBuffer) throws(WireError) {
+    public static func encode(_ reply: HelloReply, into buffer: inout ByteBuffer) throws(WireError) {
         try Self.append(.helloReply, to: &buffer) { out throws(DecodeError) in try reply.encode(into: &out) }
     }
 
     /// Appends a client's request.
-    package static func encode(
+    public static func encode(
         _ request: ClientRequest, tag: UInt64, timeoutMilliseconds: UInt32, into buffer: inout ByteBuffer
     ) throws(WireError) {
         try Self.append(request.frameKind, to: &buffer) { out throws(DecodeError) in
@@ -29,7 +29,7 @@ package enum FrameEncoder {
     }
 
     /// Appends the answer to a client's request.
-    package static func encode(
+    public static func encode(
         _ response: ClientResponse, tag: UInt64, into buffer: inout ByteBuffer
     ) throws(WireError) {
         try Self.append(.clientResponse, to: &buffer) { out throws(DecodeError) in
@@ -39,12 +39,12 @@ package enum FrameEncoder {
     }
 
     /// Appends a message between nodes.
-    package static func encode(_ message: PeerMessage, into buffer: inout ByteBuffer) throws(WireError) {
+    public static func encode(_ message: PeerMessage, into buffer: inout ByteBuffer) throws(WireError) {
         try Self.append(message.kind, to: &buffer) { out throws(DecodeError) in try message.encode(into: &out) }
     }
 
     /// Appends any frame.
-    package static func encode(_ frame: Frame, into buffer: inout ByteBuffer) throws(WireError) {
+    public static func encode(_ frame: Frame, into buffer: inout ByteBuffer) throws(WireError) {
         switch frame {
         case .hello(let hello): try Self.encode(hello, into: &buffer)
         case .helloReply(let reply): try Self.encode(reply, into: &buffer)
@@ -60,12 +60,12 @@ package enum FrameEncoder {
     }
 
     /// Encodes a message with long records without copying them. Computing the checksum still reads them.
-    package static func parts(of message: PeerMessage) throws(WireError) -> FrameParts {
+    public static func parts(of message: PeerMessage) throws(WireError) -> FrameParts {
         try Self.parts(message.kind) { out throws(DecodeError) in try message.encode(into: &out) }
     }
 
     /// Encodes a response with long records without copying them. Computing the checksum still reads them.
-    package static func parts(of response: ClientResponse, tag: UInt64) throws(WireError) -> FrameParts {
+    public static func parts(of response: ClientResponse, tag: UInt64) throws(WireError) -> FrameParts {
         try Self.parts(.clientResponse) { out throws(DecodeError) in
             out.writeInteger(tag)
             try response.encode(into: &out)

@@ -1,7 +1,7 @@
-package import GyreBase
+public import GyreBase
 
 /// The type of a frame's payload. On the wire; never renumber. `Frame` and `PeerCodec.swift` list the payloads.
-package enum FrameKind: UInt8, Sendable, CaseIterable {
+public enum FrameKind: UInt8, Sendable, CaseIterable {
     /// `Hello`, the first frame of the side that opened the connection.
     case hello = 0x01
     /// `HelloReply`, the first frame of the other side.
@@ -82,10 +82,10 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
     case digests = 0x45
 
     /// Whether this kind is valid only during the handshake.
-    package var isHandshake: Bool { self == .hello || self == .helloReply }
+    public var isHandshake: Bool { self == .hello || self == .helloReply }
 
     /// The longest frame of that kind, header included, in bytes.
-    package var bytesMax: Int {
+    public var bytesMax: Int {
         switch self {
         case .hello, .helloReply: WireLimits.handshakeFrameBytesMax
         case .replicate, .fetched, .forwarded, .hint, .exchange, .exchanged, .inspected, .traced, .clientResponse,
@@ -107,36 +107,36 @@ package enum FrameKind: UInt8, Sendable, CaseIterable {
 }
 
 /// The limits of the protocol. Decoders check them before they allocate memory, and encoders check them too.
-package enum WireLimits {
+public enum WireLimits {
     /// The tag of the unsolicited response that a node sends when it stops. It tells the client that no unanswered
     /// request was executed.
-    package static let goodbyeTag = UInt64.max
+    public static let goodbyeTag = UInt64.max
     /// The longest frame of most kinds, header included.
-    package static let frameBytesMax = 16 << 20
+    public static let frameBytesMax = 16 << 20
     /// The maximum size of a client's request, including the header. It fits the largest string or collection.
-    package static let requestFrameBytesMax = 40 << 20
+    public static let requestFrameBytesMax = 40 << 20
     /// The maximum size of a frame that carries a record, including the header. It is large enough for a record to
     /// which seven coordinators have concurrently added as much as they may (`CollectionJournal.entry`). A record that
     /// did not fit in a frame could be neither read nor repaired.
-    package static let recordFrameBytesMax = 256 << 20
+    public static let recordFrameBytesMax = 256 << 20
     /// The maximum size of a frame during the handshake. It limits the memory that an unknown peer can claim.
-    package static let handshakeFrameBytesMax = 4 << 10
+    public static let handshakeFrameBytesMax = 4 << 10
     /// The longest cluster name in UTF-8 bytes.
-    package static let clusterBytesMax = 255
+    public static let clusterBytesMax = 255
     /// The longest client name in UTF-8 bytes.
-    package static let clientNameBytesMax = 255
+    public static let clientNameBytesMax = 255
     /// The maximum length of a human-readable reason in UTF-8 bytes. Encoders truncate longer ones.
-    package static let reasonBytesMax = 1_024
+    public static let reasonBytesMax = 1_024
     /// The maximum length of the secret in a login, in bytes.
-    package static let secretBytesMax = 1_024
+    public static let secretBytesMax = 1_024
     /// The maximum number of members in one message.
-    package static let membersMax = 1_024
+    public static let membersMax = 1_024
     /// The maximum number of counters in a status report.
-    package static let countersMax = 1_024
+    public static let countersMax = 1_024
     /// The longest name of a counter in UTF-8 bytes.
-    package static let counterNameBytesMax = 128
+    public static let counterNameBytesMax = 128
     /// The maximum number of owners in a location report.
-    package static let ownersMax = 255
+    public static let ownersMax = 255
 }
 
 /// The sixteen bytes before every payload.
@@ -159,7 +159,7 @@ enum FrameHeader {
 }
 
 /// A violation of the protocol. After such an error, the connection is closed and the error is counted.
-package enum WireError: Error, Equatable, Sendable {
+public enum WireError: Error, Equatable, Sendable {
     /// An incoming or outgoing frame exceeds the limit that currently applies.
     case frameTooLong(bytes: Int, bytesMax: Int)
     /// The frame version is unknown. Most likely the other side speaks a different protocol.
@@ -180,7 +180,7 @@ package enum WireError: Error, Equatable, Sendable {
 
 extension WireError: CustomStringConvertible {
     /// The cause in one clause, for logs and error messages.
-    package var description: String {
+    public var description: String {
         switch self {
         case .frameTooLong(let bytes, let bytesMax): "a frame of \(bytes) bytes exceeds the limit of \(bytesMax) bytes"
         case .unsupportedFrameVersion: "the data is not in Gyre's native protocol"

@@ -1,15 +1,15 @@
 import GyreBase
-package import GyreMessages
-package import NIOCore
+public import GyreMessages
+public import NIOCore
 
 /// Collects short messages for one peer into a frame of kind `batch`, which has one header and one checksum.
 ///
 /// The payload is 1 to `countMax` entries. Each has a u8 frame kind, a u24 length, and the payload of that kind.
-package struct MessageBatch: ~Copyable {
+public struct MessageBatch: ~Copyable {
     /// The maximum number of messages in a batch.
-    package static let countMax = 64
+    public static let countMax = 64
     /// The longest payload of a message in a batch. Longer messages gain nothing from sharing a frame.
-    package static let entryBytesMax = 4 << 10
+    public static let entryBytesMax = 4 << 10
 
     private static let entryHeaderBytes = 4
 
@@ -18,16 +18,16 @@ package struct MessageBatch: ~Copyable {
     private var count = 0
 
     /// Creates an empty batch.
-    package init() {
+    public init() {
         self.writer.writeInteger(UInt64(0))
         self.writer.writeInteger(UInt64(0))
     }
 
     /// Whether the batch must be ended before another message is added.
-    package var isFull: Bool { self.count == Self.countMax || self.writer.writerIndex >= 4 * Self.entryBytesMax }
+    public var isFull: Bool { self.count == Self.countMax || self.writer.writerIndex >= 4 * Self.entryBytesMax }
 
     /// Adds a message. Returns false, and changes nothing, if the message needs a frame of its own.
-    package mutating func append(_ message: PeerMessage) -> Bool {
+    public mutating func append(_ message: PeerMessage) -> Bool {
         precondition(self.count < Self.countMax, "a message is added to a full batch")
         let start = self.writer.writerIndex
         do throws(DecodeError) {
@@ -41,7 +41,7 @@ package struct MessageBatch: ~Copyable {
     }
 
     /// Appends the batch to `buffer` as a frame, unless it is empty, and begins a new batch.
-    package mutating func end(into buffer: inout ByteBuffer) {
+    public mutating func end(into buffer: inout ByteBuffer) {
         guard self.count > 0 else { return }
         let word = FrameHeader.word(payloadBytes: UInt32(self.writer.writerIndex - FrameHeader.bytes), kind: .batch)
         self.writer.setInteger(word, at: 0)
@@ -96,7 +96,7 @@ package struct MessageBatch: ~Copyable {
 extension PeerMessage {
     /// Whether the message may be part of a batch. A node handles a whole batch before the shell performs any effect,
     /// so messages that the shell handles itself, or that change connections, need their own frame.
-    package var mayBeBatched: Bool {
+    public var mayBeBatched: Bool {
         switch self {
         case .replicate, .replicated, .fetch, .fetchTail, .fetched, .behind, .lock, .transaction, .forwarded: true
         case .forward(_, _, .get), .forward(_, _, .write): true
