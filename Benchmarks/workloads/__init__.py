@@ -2,7 +2,20 @@
 
 from support.workload import Workload
 
-from . import admission, applications, backups, growth, instructions, maintenance, peers, regions, shared_set, tail_latency, throughput
+from . import (
+    admission,
+    applications,
+    backups,
+    bulk_load,
+    growth,
+    instructions,
+    maintenance,
+    peers,
+    regions,
+    shared_set,
+    tail_latency,
+    throughput,
+)
 
 VALKEY = ("Valkey",)
 
@@ -18,7 +31,7 @@ WORKLOADS = {
     "cluster-size": Workload("CPU time on 3, 6 and 12 nodes", throughput.cluster_size, rounds=3, seconds=1, keys=10_000),
     "tail-latency": Workload("latency while a node is dead, sick or joining", tail_latency.measure, rounds=3, seconds=15, keys=20_000),
     "admission": Workload("transactions from thousands of clients", admission.measure, seconds=10),
-    "native-protocol": Workload("gyre bench on three nodes", throughput.native_protocol),
+    "bulk-load": Workload("valkey-cli --pipe through one connection, compared with Valkey", bulk_load.measure, VALKEY),
     "collections": Workload("changing one member of a small and a large collection", throughput.collections),
     "maintenance": Workload("import, repair, backup and rebuild", maintenance.measure, VALKEY),
     "backups": Workload("backups of 2 GB, and their effect on writers", backups.measure, keys=500_000),

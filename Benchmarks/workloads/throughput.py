@@ -1,7 +1,5 @@
 """The throughput of commands, by system, cluster size, protocol and collection size."""
 
-from statistics import median
-
 from support.paired import GET, SET, Load, System, alternate, fill, print_against_baseline
 from support.peers import VALKEY_SYNC, start_valkey
 from support.rig import Rig
@@ -99,21 +97,6 @@ def cluster_size(setup: Setup) -> Report:
             times = [result.cpu_microseconds for result in results]
             table.append([load.title, *map(rounded, times), f"{times[-1] / times[-2]:.2f}"])
     return Report(table)
-
-
-def native_protocol(setup: Setup) -> Report:
-    with Rig() as rig:
-        nodes = rig.cluster(setup.gyre)
-        nodes[0].gyre("bench", "--workload=get", f"--keys={setup.keys}", "--ops=1", "--load", timeout=600)
-        table = [["Workload", "Rate (ops/s)", "Median latency (ms)", "p99 (ms)", "p99.9 (ms)"]]
-        for workload in ("put", "get"):
-            flags = [f"--workload={workload}", f"--duration={setup.seconds * 1000:.0f}ms", f"--keys={setup.keys}", "--no-load"]
-            results = [nodes[0].json("bench", *flags)["operations"][workload] for _ in range(setup.rounds)]
-            assert not any(any(result["errors"].values()) or result["not_found"] for result in results), results
-            rate = median(result["per_second"] for result in results)
-            latencies = [median(result[name] for result in results) / 1000 for name in ("p50_us", "p99_us", "p999_us")]
-            table.append([f"`{workload}`", rounded(rate), *(f"{latency:.1f}" for latency in latencies)])
-        return Report(table)
 
 
 def collections(setup: Setup) -> Report:
