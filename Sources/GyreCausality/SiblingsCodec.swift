@@ -261,7 +261,7 @@ extension Siblings {
     public static func isJournal(_ record: ByteBuffer) -> Bool { record.withUnsafeReadableBytes(self.isJournal) }
 
     /// Like `isJournal(_:)`, for raw bytes.
-    public static func isJournal(_ bytes: UnsafeRawBufferPointer) -> Bool {
+    private static func isJournal(_ bytes: UnsafeRawBufferPointer) -> Bool {
         let start = Ballots.prefixBytes(of: bytes)
         return bytes.count > start + 1 && bytes[start] & Format.someJournal != 0 && bytes[start + 1] == 1
     }

@@ -210,7 +210,6 @@ extension GyreServer {
             submit: { storage.submit($0).taken(of: $0.count) },
             lookUp: engine.cachedOutcome)
         shell.seedNames = SeedNames(options)
-        shell.copyCached = { engine.copyCached($0, into: &$1) }
         // A script that is still running must not keep the store of a stopped server open.
         shell.lacksRecord = { [weak engine] in engine?.lacksRecord(of: $0) ?? false }
         shell.storageFigures = { EngineSample(engine) }

@@ -36,9 +36,6 @@ final class NodeShell {
     private var inputsDue: [NodeInput] = []
 
     private let submit: ([StorageRequest]) -> Int
-    /// Copies a record from the record cache, and returns false on a miss. `cached` is the reusable buffer.
-    var copyCached: (ObjectName, inout ByteBuffer) -> Bool = { _, _ in false }
-    private var cached = ByteBuffer()
     /// Whether the store has no record of a key. It may wait for the disk, so only script threads call it.
     var lacksRecord: @Sendable (ObjectName) -> Bool = { _ in false }
     /// The bytes of large records that the record cache has returned since the last flush.
@@ -218,9 +215,7 @@ final class NodeShell {
     func readsOne(in bucket: ByteBuffer) -> Bool { !self.isStepping && self.node.readsOne(in: bucket) }
 
     /// Answers a get with R = 1 from the record cache. Returns nil if the get needs another node or the disk.
-    func readAlone(_ name: ObjectName) -> ClientResponse? {
-        self.node.readAlone(name, at: self.clock.now) { self.copyCached(name, &self.cached) ? self.cached : nil }
-    }
+    func readAlone(_ name: ObjectName) -> ClientResponse? { self.node.readAlone(name, at: self.clock.now) }
 
     /// Calls `body` on the node, for operations that produce no effects.
     func withNode<Result>(_ body: (inout Node) -> Result) -> Result { body(&self.node) }

@@ -8,21 +8,24 @@ import Testing
 struct LoneReadTests {
     @Test func ownersAnswerAsAGetDoesAndOthersDoNot() throws {
         let cluster = try TestCluster(count: 5, reads: 1)
+        cluster.advance(.seconds(6))
         let name = try cluster.name("k")
         let put = PutRequest(
             id: RequestID(client: 9, sequence: 9), name: name, seen: .overwrite, value: ByteBuffer(string: "v"),
             timeToLiveMilliseconds: 500)
         cluster.ask(0, .put(put))
-        let record = cluster.nodes.compactMap { $0.disk.siblings(name)?.encoded }.first
+        cluster.cacheAllRecords()
         func answers() -> [ClientResponse?] {
-            cluster.nodes.compactMap { $0.node.readAlone(name, at: cluster.now) { record } }.map { .some($0) }
+            cluster.nodes.compactMap { $0.node.readAlone(name, at: cluster.now) }.map { .some($0) }
         }
-        for wanted in [["v"], []] {
-            let got = cluster.ask(0, .get(GetRequest(name: name)))
-            #expect(values(got) == wanted)
-            #expect(answers() == [got, got, got])
-            cluster.advance(.milliseconds(600))
-        }
+        let got = cluster.ask(0, .get(GetRequest(name: name)))
+        #expect(values(got) == ["v"])
+        #expect(answers() == [got, got, got])
+        // Only an ordinary get decides that a value has expired.
+        cluster.advance(.milliseconds(600))
+        #expect(answers() == [])
+        cluster.ask(0, try cluster.put("w", "k", seen: .overwrite))
+        #expect(answers().count == 3)
         for index in 0..<5 { cluster.deliver(index, .drain) }
         #expect(answers() == [])
     }

@@ -1,7 +1,6 @@
 import GyreBase
 import GyreMessages
 import GyreNode
-import GyreStorage
 import NIOCore
 import Testing
 
@@ -14,11 +13,7 @@ struct ReadRoundTests {
         self.cluster = try TestCluster(count: 3)
         self.cluster.advance(.seconds(6))
         for key in self.keys { self.cluster.ask(0, try self.cluster.put("old", key, seen: .overwrite)) }
-        for member in self.cluster.nodes {
-            member.node.readCache = { [unowned member] name, depth in
-                CachedRead(member.disk.answer(.read(StorageTag(rawValue: 0), name, depth)).outcome)
-            }
-        }
+        self.cluster.cacheAllRecords()
     }
 
     /// Sends a get of every key to node 0 in one turn.

@@ -275,6 +275,15 @@ final class TestCluster {
         }
     }
 
+    /// Makes every node answer all its reads from memory.
+    func cacheAllRecords() {
+        for member in self.nodes {
+            member.node.readCache = { [unowned member] name, depth in
+                CachedRead(member.disk.answer(.read(StorageTag(rawValue: 0), name, depth)).outcome)
+            }
+        }
+    }
+
     /// Moves all clocks on, in ticks.
     func advance(_ span: TimeSpan) {
         let end = self.now.instant.advanced(by: span)

@@ -152,17 +152,6 @@ final class RecordCache: Sendable {
         self.state.withLock { $0.outcome(name, depth) }
     }
 
-    /// Replaces the contents of `buffer` with the whole committed record of `name`. Returns false if it is not cached.
-    func copy(_ name: ObjectName, into buffer: inout ByteBuffer) -> Bool {
-        buffer.clear()
-        return self.state.withLock { state in
-            guard let body = state.slab.committedBody(name), !Siblings.isJournal(body) else { return false }
-            buffer.writeBytes(body)
-            state.figures.hits &+= 1
-            return true
-        }
-    }
-
     /// Returns the cached answer, or a ticket for adding the result from LevelDB. Call this before reading LevelDB.
     func look(_ name: ObjectName, _ depth: ReadDepth) -> Look {
         self.state.withLock { state in

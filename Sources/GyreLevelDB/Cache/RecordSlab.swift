@@ -113,11 +113,6 @@ struct RecordSlab: ~Copyable {
             hasExpiry: head.flags & Head.expires != 0, mayHaveFieldsEnd: head.flags & Head.mayHaveFieldsEnd != 0)
     }
 
-    /// The body of the committed record of `name`, if cached. The pointer is valid until the slab next changes.
-    mutating func committedBody(_ name: ObjectName) -> UnsafeRawBufferPointer? {
-        self.found(name, isCommitted: true).map { self.body($0) }
-    }
-
     private func body(_ offset: Int) -> UnsafeRawBufferPointer {
         let head = self.entry(offset)
         return UnsafeRawBufferPointer(

@@ -167,11 +167,6 @@ public final class LevelDBEngine: Sendable {
         self.cache.outcome(name, depth)
     }
 
-    /// Copies a whole cached record into `buffer`, reusing its memory. Returns false on a cache miss.
-    public func copyCached(_ name: ObjectName, into buffer: inout ByteBuffer) -> Bool {
-        self.cache.copy(name, into: &buffer)
-    }
-
     /// Returns true if no record is stored under `name`, and false if there is one or the lookup fails. It may block on
     /// the disk. The result is added to the cache unless the record is large.
     public func lacksRecord(of name: ObjectName) -> Bool {

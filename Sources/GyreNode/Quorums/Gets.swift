@@ -18,7 +18,7 @@ extension Node {
         if operation.readOptions.isLoad || operation.readOptions.skipsValues { self.gets[index].hedged = true }
         self.traces.keep(self.gets.tag(index))
         self.readLocally(index)
-        let partner = self.peers.quiet.isEmpty ? self.readPartner : self.promptPeer(among: operation.replicas.owners)
+        let partner = self.peers.quiet.isEmpty ? nil : self.promptPeer(among: operation.replicas.owners)
         let preferred = partner.flatMap { operation.replicas.place(of: $0) }
         let step = self.gets[index].machine.start(own: operation.localIndex, preferred: preferred)
         self.follow(index, step)
@@ -216,7 +216,6 @@ extension Node {
                 self.send(node, .fetchHint(tag: tag, target: target, name: name, whole: whole))
             } else {
                 self.time(.read, tag, of: name, at: node)
-                self.offerReadPartner(node, askedBy: tag)
                 self.send(node, self.gets[index].readOptions.fetch(tag, name, whole: whole))
             }
         }

@@ -1,11 +1,10 @@
 public import GyreBase
-import GyreCausality
 public import GyreMessages
 import GyreRing
+import GyreStorage
 public import NIOCore
 
-/// The fast path for a get with R = 1 whose record is in this node's memory. It needs no `GetOperation`, because it
-/// does not wait for or repair any replica.
+/// A get with R = 1 is a read round without a partner. It has no effects, so its caller needs no step of the node.
 extension Node {
     /// Whether gets in `bucket` use R = 1 by default.
     public mutating func readsOne(in bucket: ByteBuffer) -> Bool {
@@ -14,21 +13,15 @@ extension Node {
         return quorum.sizes(properties.reads, properties.primaryReads, standard: quorum.reads)?.all == 1
     }
 
-    /// Returns the response to a get with R = 1, or nil if the get must take the normal path through `Node.step`. The
-    /// closure `record` returns the local record if it is available in memory.
-    public mutating func readAlone(_ name: ObjectName, at now: Now, record: () -> ByteBuffer?) -> ClientResponse? {
-        guard !self.isNoMember, !self.repairs.mustRebuild, !self.isInGap(name.token),
-            !self.isLearningTime(at: now.instant), !self.isCatchingUp(self.me),
-            self.transactions.prepared.isEmpty || self.transactions.prepared[name] == nil,
-            self.ring.owners(of: self.ring.partition(of: name.token)).slot(of: self.me) != nil, let record = record()
+    /// Returns the response to a get with R = 1, or nil if the get must go through `Node.step`.
+    public mutating func readAlone(_ name: ObjectName, at now: Now) -> ClientResponse? {
+        self.now = self.clocks.cluster.read(now)
+        guard !self.isNoMember, self.mayReadInRounds, !self.mayAnyBeCatchingUp,
+            self.ring.owners(of: self.ring.partition(of: name.token)).contains(self.me),
+            let entry = self.look(at: name, for: .nobody),
+            // The caller of a step can throttle large responses.
+            entry.record.readableBytes <= ObjectRecord.largeBytes
         else { return nil }
-        // If the key has a TTL, use the normal path, because a write in progress may extend the TTL.
-        if !self.locks.grants.isFree(name) || self.ballots.pendingWrites.contains(name),
-            Siblings.earliestExpiry(of: record) != nil
-        {
-            return nil
-        }
-        self.counters.readsAnswered += 1
-        return self.found(record, name, ReadOptions(headOnly: false), self.clocks.cluster.read(now).wall)
+        return self.responseIfCurrent(entry)
     }
 }

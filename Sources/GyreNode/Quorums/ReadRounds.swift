@@ -85,7 +85,7 @@ extension Node {
         while let round = self.openRounds.popLast() { self.send(round) }
     }
 
-    private var mayReadInRounds: Bool {
+    var mayReadInRounds: Bool {
         mutating get {
             self.hasAdoptedCurrent && !self.isStalled && self.otherRing == nil
                 && !self.isLearningTime(at: self.now.instant)
@@ -151,7 +151,7 @@ extension Node {
     // MARK: - Looking at the cache
 
     /// Returns the local record, or nil if it is not available at once.
-    private mutating func look(at name: ObjectName, for target: ReplyTarget) -> ReadRound.Entry? {
+    mutating func look(at name: ObjectName, for target: ReplyTarget) -> ReadRound.Entry? {
         guard self.mayReadAtOnce(name) else { return nil }
         switch self.readCache(name, .record) {
         case .record(let record, let digest)? where !Siblings.isJournal(record):
@@ -208,16 +208,22 @@ extension Node {
         self.noteSlow(round)
     }
 
-    /// Answers a confirmed get, unless its value has expired. A write in progress might still extend the TTL.
-    private mutating func answerIfCurrent(_ entry: borrowing ReadRound.Entry) -> Bool {
+    /// Returns the response to a confirmed get, or nil if its value has expired. A write in progress might still extend
+    /// the TTL.
+    mutating func responseIfCurrent(_ entry: borrowing ReadRound.Entry) -> ClientResponse? {
         let options = ReadOptions(headOnly: false)
         if Siblings.mayHaveExpired(entry.record, by: self.now.wall),
             options.reportsExpiry(in: entry.record, at: self.now.wall)
         {
-            return false
+            return nil
         }
         self.counters.readsAnswered += 1
-        self.answer(entry.target, self.found(entry.record, entry.name, options, self.now.wall))
+        return self.found(entry.record, entry.name, options, self.now.wall)
+    }
+
+    private mutating func answerIfCurrent(_ entry: borrowing ReadRound.Entry) -> Bool {
+        guard let response = self.responseIfCurrent(entry) else { return false }
+        self.answer(entry.target, response)
         return true
     }
 

@@ -13,7 +13,6 @@ struct Peers {
     /// Connected peers that have not sent their first message yet.
     var unheard: [NodeID] = []
     var latencies = PeerLatencies()
-    var readPartner: ReadPartner?
     var quiet = QuietPeers()
     var watch = PeerWatch()
     var stopNotices = StopNotices()
