@@ -69,9 +69,9 @@ CASES = [
     Case("SET16", "`SET`, pipelines of 16", set_string, 172_000, pipeline=16),
     Case("HSET16", "`HSET`, pipelines of 16", set_field, 237_000, pipeline=16),
     Case("INCR1", "`INCR` on one node", increment, 98_000 + 3_000, nodes=1),
-    Case("SET5", "`SET` on five nodes", set_string, 999_000, nodes=5),
-    Case("GET5", "`GET` on five nodes", get_string, 999_000, nodes=5),
-    Case("INCR5", "`INCR` on five nodes", increment, 999_000, nodes=5),
+    Case("SET5", "`SET` on five nodes", set_string, 120_000, nodes=5),
+    Case("GET5", "`GET` on five nodes", get_string, 43_000, nodes=5),
+    Case("INCR5", "`INCR` on five nodes", increment, 216_000, nodes=5),
 ]
 
 

@@ -9,7 +9,8 @@ int mallctl(const char *name, void *old, size_t *old_size, void *new, size_t new
 // jemalloc(3): pieces of 8 MiB and more would go back to the system at once. Then each large value lies in new pages, and the faults keep the
 // event loop from other clients for milliseconds.
 // A memtable grows in blocks of 4 kB. By default each such block has a slab of its own, which takes 2,000 instructions to set up.
-const char *malloc_conf = "oversize_threshold:0,slab_sizes:4096-4096:16";
+// The requests of one turn allocate and free their objects together, which overflows a thread's cache of the default size.
+const char *malloc_conf = "oversize_threshold:0,slab_sizes:4096-4096:16,lg_tcache_nslots_mul:3,tcache_nslots_small_max:1024";
 
 bool gyre_has_jemalloc(void) {
     return mallctl != NULL;

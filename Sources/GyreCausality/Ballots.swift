@@ -44,7 +44,7 @@ public struct Ballots: Hashable, Sendable {
     mutating func retain(_ versions: [Version]) {
         func isGone(_ dot: Dot) -> Bool { !versions.contains { $0.dot == dot } }
         for index in self.entries.indices { self.entries[index].pinned.removeAll(where: isGone) }
-        self.unmarked.removeAll(where: isGone)
+        if !self.unmarked.isEmpty { self.unmarked.removeAll(where: isGone) }
     }
 
     /// Adds `entry`, replacing any existing entry of the same cluster.

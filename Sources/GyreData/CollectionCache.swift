@@ -24,6 +24,13 @@ final class CollectionCache {
         }
     }
 
+    /// The cached journal that a read in flight will continue.
+    private final class Continued {
+        var journal: CachedJournal?
+
+        init(_ journal: CachedJournal) { self.journal = journal }
+    }
+
     /// A collection that has not been used for this long is evicted.
     private static let idleMost = TimeSpan.seconds(300)
 
@@ -120,26 +127,32 @@ final class CollectionCache {
         then: @escaping (ClientResponse) -> Void
     ) {
         if let sender { return sender.ask(request, then: then) }
-        if case .get = request { return self.store.askPatiently(request, timeout: timeout, then: then) }
         self.store.ask(request, timeout: timeout, then: then)
     }
 
     private func fetch(
-        _ get: GetRequest, through sender: (any RequestSender)? = nil, loads: Int = 0, then: @escaping Reader
+        _ get: GetRequest, through sender: (any RequestSender)? = nil, loads: Int = 0, repeats: Int = 0,
+        then: @escaping Reader
     ) {
         let (name, lock) = (get.name, get.lock)
         // The response will continue the cached journal, so hold on to it in case the cache entry changes meanwhile.
-        var before = self.known.isEmpty ? nil : self.known[name]?.journal
+        let before = self.known.isEmpty ? nil : self.known[name].map { Continued($0.journal) }
         var get = get
-        get.journal = before?.mark ?? .start
+        get.journal = before?.journal?.mark ?? .start
         let isStrictGet = lock == nil && self.store.usesBallots(in: name.bucket)
         let fieldsAt = isStrictGet ? self.store.clusterTime : nil
-        if isStrictGet, before?.collection?.all.hasExpiringMembers ?? false { get.hasExpiringFields = true }
-        let mayRepeat = isStrictGet && !get.hasExpiringFields
-        let then = mayRepeat ? self.repeatingForExpiringFields(get, through: sender, then: then) : then
+        if isStrictGet, before?.journal?.collection?.all.hasExpiringMembers ?? false { get.hasExpiringFields = true }
+        let checksFields = isStrictGet && !get.hasExpiringFields && repeats == 0
+        let then = checksFields ? self.repeatingForExpiringFields(get, through: sender, then: then) : then
+        let began = self.store.instant
         self.ask(.get(get), through: sender, timeout: self.timeout(lock)) { [get] response in
+            if case .failed = response, sender == nil,
+                self.store.mayRepeat(.get(get), after: response, since: began, repeats: repeats)
+            {
+                return self.fetch(get, loads: loads, repeats: repeats + 1, then: then)
+            }
             if case .found(let record) = response, let large = Siblings.largeJournal(in: record),
-                large.bytesMissing > 0, before?.collection?.isContinued(by: large) != true
+                large.bytesMissing > 0, before?.journal?.collection?.isContinued(by: large) != true
             {
                 return self.reload(get, through: sender, loads: loads, then: then)
             }
@@ -148,18 +161,19 @@ final class CollectionCache {
                     $0.collectionKind != nil || $0.isStringJournal
                 }) ?? false
             {
-                return self.load(record, get, from: before.take(), fieldsAt: fieldsAt, then: then)
+                return self.load(record, get, from: before?.journal.take(), fieldsAt: fieldsAt, then: then)
             }
-            if let old = before?.collection, case .found(let record) = response, old.all.bytes > Self.quickBytes,
+            if let old = before?.journal?.collection, case .found(let record) = response,
+                old.all.bytes > Self.quickBytes,
                 Siblings(journal: record)?.versions.first?.journal?.name != old.mark.name
             {
                 self.discard(old)
             }
             do throws(Failure) {
                 var key = try KeyState(response, name, at: self.store.clusterTime, fieldsAt: fieldsAt) { version in
-                    version.journal.flatMap { self.follow(name, to: version, $0, from: before.take()) }
+                    version.journal.flatMap { self.follow(name, to: version, $0, from: before?.journal.take()) }
                 }
-                if before != nil { self.forget(name) }
+                if before?.journal != nil { self.forget(name) }
                 guard !key.lacksLargeJournal else { return self.reload(get, through: sender, loads: loads, then: then) }
                 key.lock = lock
                 key.limits = self.store.collectionLimits(in: name.bucket)

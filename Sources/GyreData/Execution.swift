@@ -61,8 +61,8 @@ public final class Execution {
     var interruption: Interruption?
     /// Weak, because the completion handler of the read keeps it alive.
     weak var pendingRead: PendingRead?
-    /// The granted leases, each with the index of its key in `names`.
-    var locks: [(place: Int, id: RequestID)] = []
+    /// The requested leases, each with the index of its key in `names`.
+    var locks = SmallArray<(place: Int, id: RequestID)>()
     var reservation: Reservation
     /// The memory used by the large collections among the keys.
     private var journalBytes = 0
@@ -245,10 +245,8 @@ public final class Execution {
                 self.read(place, waits: waits, then: then)
             }
         }
-        self.executor.cache.read(get, through: self.sender) { result in
-            if let lock { self.locks.append((place, lock)) }
-            then(result)
-        }
+        if let lock { self.locks.append((place, lock)) }
+        self.executor.cache.read(get, through: self.sender, then: then)
     }
 
     /// Requests all locks at once without waiting. If a key is busy, the later locks are released and then acquired in
@@ -448,7 +446,7 @@ public final class Execution {
                 }
             }
             if !self.mode.contains(.readOnly) || !self.transaction.messages.isEmpty {
-                self.executor.onCommit(self.transaction)
+                self.executor.onCommit(&self.transaction)
             }
         }
         // Drop the references to cached collections, so that the next execution can change them in place.
@@ -487,7 +485,7 @@ public final class Execution {
 
     func unlock() {
         (self.reservation.bytes, self.journalBytes, self.grownBytes, self.isCommitting) = (0, 0, 0, false)
-        for lock in self.locks.takeAll() { self.executor.store.release(lock.id) }
+        for lock in exchange(&self.locks, with: []) { self.executor.store.release(lock.id) }
         guard case .atomic(let id) = self.way else { return }
         self.way = .leases
         self.executor.store.release(id)

@@ -174,8 +174,8 @@ public final class Executor {
     public var sealingRule = SealingRule()
     /// Whether transactions collect keyspace notifications.
     public var wantsEvents = false
-    /// Called for each commit, before its work is finished.
-    public var onCommit: (borrowing Transaction) -> Void = { _ in }
+    /// Called for each commit, before its work is finished. The argument is `inout` only to avoid a copy.
+    public var onCommit: (inout Transaction) -> Void = { _ in }
     /// Called for each hash with expiring fields that was read or written, before the work is finished.
     public var onExpiringFields: ((KeyState) -> Void)? {
         get { self.cache.onExpiringFields }

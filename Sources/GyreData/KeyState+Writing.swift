@@ -60,6 +60,9 @@ extension KeyState {
             && (self.kind == .stream || self.kind?.isQueue ?? false)
     }
 
+    /// Returns `isFilled`. Like `measure`, it is `mutating` so that an element of an array is not copied.
+    mutating func checkFilled() -> Bool { self.isFilled }
+
     /// Returns the write that stores the changes, or nil if there are none.
     ///
     /// If `mayAppend` is false, a journal is rewritten in full. Set `byRules` only within a node, and only for

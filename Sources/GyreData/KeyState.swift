@@ -130,33 +130,40 @@ public struct KeyState: Sendable {
         isHead: Bool = false,
         journal: (Version) -> CachedJournal? = { $0.isStringJournal ? CachedJournal($0) : nil }
     ) throws(Failure) {
-        (self.name, self.now) = (name, now.milliseconds)
         switch response {
-        case .notFound(let context): (self.context, self.stored) = (context, nil)
+        case .notFound(let context): self.init(name, at: now, context: context, stored: nil)
         case .found(let record):
             guard let siblings = try? Siblings(encoded: record) else { throw .corrupt }
-            self.context = siblings.context
-            guard let latest = siblings.showingLatest().versions.first else {
-                self.stored = nil
-                return
+            let stored = siblings.showingLatest().versions.first.map { latest in
+                Stored(latest, of: siblings.versions, isHead || latest.journal == nil ? nil : journal(latest))
             }
-            self.kind = latest.collectionKind
-            let stored = Stored(latest, of: siblings.versions, isHead || latest.journal == nil ? nil : journal(latest))
-            self.stored = stored
-            if let journal = stored.journal { self.members = journal.all }
-            // A deleted counter or collection is stored as an expired value. Hide it even if the clock is far behind.
-            guard !latest.metadata.isEnding else { return }
-            (self.value, self.expiry) = (latest.value, latest.expiry?.milliseconds)
-            if !isHead, latest.isStringJournal {
-                guard let string = stored.stringJournal?.string else { throw .corrupt }
-                self.value = ByteBuffer()
-                self.pages = string
-                self.writtenRanges = []
-            }
-            if self.kind != nil, !isHead { self.judgeMembers(at: fieldsAt) }
+            self.init(name, at: now, context: siblings.context, stored: stored)
+            if let stored { try self.show(stored, fieldsAt: fieldsAt, isHead: isHead) }
         case .failed(let failure): throw failure
         default: throw .unexpectedResponse
         }
+    }
+
+    private init(_ name: ObjectName, at now: WallTime, context: VersionVector, stored: Stored?) {
+        self.name = name
+        self.now = now.milliseconds
+        self.context = context
+        self.stored = stored
+    }
+
+    private mutating func show(_ stored: Stored, fieldsAt: WallTime?, isHead: Bool) throws(Failure) {
+        self.kind = stored.version.collectionKind
+        if let journal = stored.journal { self.members = journal.all }
+        // A deleted counter or collection is stored as an expired value. Hide it even if the clock is far behind.
+        guard !stored.version.metadata.isEnding else { return }
+        (self.value, self.expiry) = (stored.version.value, stored.version.expiry?.milliseconds)
+        if !isHead, stored.version.isStringJournal {
+            guard let string = stored.stringJournal?.string else { throw .corrupt }
+            self.value = ByteBuffer()
+            self.pages = string
+            self.writtenRanges = []
+        }
+        if self.kind != nil, !isHead { self.judgeMembers(at: fieldsAt) }
     }
 
     /// Decodes the collection, and marks the key as absent if it has no visible members.

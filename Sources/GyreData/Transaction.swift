@@ -77,13 +77,12 @@ public struct Transaction: Sendable {
     private var hasStarted = false
 
     /// Creates a transaction without keys.
-    public init(at time: WallTime, seed: UInt64 = 0, wantsEvents: Bool = false) {
+    public init(at time: WallTime, seed: UInt64 = 0) {
         self.time = time
         self.random = SeededRandom(seed: seed)
-        self.events = wantsEvents ? [] : nil
     }
 
-    /// Resets the transaction, as if it had just been created with these arguments.
+    /// Resets the transaction for another attempt. With `wantsEvents`, it collects notifications.
     mutating func restart(at time: WallTime, seed: UInt64, wantsEvents: Bool) {
         if self.hasStarted { self = Transaction(at: time) }
         self.hasStarted = true
@@ -115,6 +114,13 @@ public struct Transaction: Sendable {
     /// Records the lock of a key that was read without a lock and then found unchanged under `lock`.
     mutating func noteLock(_ lock: RequestID, of name: ObjectName) {
         if let place = self.place(of: name) { self.keys[place].lock = lock }
+    }
+
+    /// Returns the keys whose blocked clients must be woken.
+    public mutating func filledNames() -> [ObjectName] {
+        var names: [ObjectName] = []
+        for place in self.keys.indices where self.keys[place].checkFilled() { names.append(self.keys[place].name) }
+        return names
     }
 
     /// Whether the key has been read.

@@ -86,7 +86,7 @@ public final class RedisService {
         (self.clientNumber, self.timeout) = (clientNumber, timeouts.plain)
         self.traffic = KeyTraffic(seed: clientNumber)
         self.executor = Executor(host, memory: memory, timeouts: timeouts, client: clientNumber)
-        self.executor.onCommit = { [unowned self] in self.onCommit($0) }
+        self.executor.onCommit = { [unowned self] in self.onCommit(&$0) }
     }
 
     /// Whether a stop now would leave a transaction partly written.
@@ -239,12 +239,10 @@ public final class RedisService {
         }
     }
 
-    private func onCommit(_ transaction: borrowing Transaction) {
+    private func onCommit(_ transaction: inout Transaction) {
         for (message, channel) in transaction.messages { self.publish(message, on: channel) }
-        let keys = transaction.keys
-        if keys.indices.contains(where: { keys[$0].isFilled }) {
-            self.blocked.onFilled(keys.filter(\.isFilled).map(\.name))
-        }
+        let filled = transaction.filledNames()
+        if !filled.isEmpty { self.blocked.onFilled(filled) }
         self.tracking.onCommit(transaction)
         for event in transaction.events ?? [] { self.notifications.send(event) }
     }

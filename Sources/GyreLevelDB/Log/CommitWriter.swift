@@ -111,24 +111,25 @@ public struct CommitWriter: ~Copyable {
             if (index - start).isMultiple(of: Self.expectedMost) {
                 self.engine.cache.expect(requests.writtenTokens(in: (index..<end).prefix(Self.expectedMost)))
             }
+            let request = requests[index]
             // An ordered listing and a removal read only the disk, but must see all earlier writes. Each therefore
             // begins a new commit.
-            if requests[index].seesDiskOnly, self.batch.count > 0 { break }
+            if request.seesDiskOnly, self.batch.count > 0 { break }
             if index >= lookedAhead, end - index > 1, self.engine.lookupPace.isSlow {
                 lookedAhead = min(end, index + Lookups.widthMax)
                 self.lookUpTogether(requests[index..<lookedAhead])
             }
             if !self.prepared.isEmpty { self.offer = self.prepared.removeValue(forKey: index) }
-            let outcome = try self.outcomeUnlessLong(of: requests[index])
+            let outcome = try self.outcomeUnlessLong(of: request)
             self.declineOffer()
             if let outcome = consume outcome {
-                self.changes.follow(requests[index], outcome)
-                self.treeLog?.follow(requests[index], outcome)
-                replies.append(StorageReply(tag: requests[index].tag, outcome: consume outcome))
+                self.changes.follow(request, outcome)
+                self.treeLog?.follow(request, outcome)
+                replies.append(StorageReply(tag: request.tag, outcome: consume outcome))
             } else {
                 guard self.isPostponing else { break }
                 self.isPostponing = false
-                self.postponed.append(requests[index])
+                self.postponed.append(request)
             }
             index += 1
         }

@@ -81,10 +81,13 @@ struct LockOperation {
 
     /// How the grants are requested from the owners.
     enum Path {
-        /// No owners have been chosen yet. Only the first choice can take the quick path.
+        /// No owners have been chosen yet. Only the first choice can take the quick or the parallel path.
         case undecided
         /// The owners are this node and one other, which returns its digest together with its grant.
         case quick
+        /// The key is strict and this node is not among the owners. Each of them is asked for its grant and its promise
+        /// in one message, so the operation begins in the phase `reading`.
+        case parallel
         /// The owners grant the lock one after another, and are then read.
         case ordered
     }
@@ -120,7 +123,7 @@ struct LockOperation {
     var path = Path.undecided
     /// The replicas that are read, and their answers.
     var replicas = LockedRead()
-    /// The number of `owners` that have granted the lock so far.
+    /// The number of `owners` that have granted the lock so far. On the parallel path, all that may have.
     var granted = 0
     /// The record that was read, and the time of the read.
     var read = (record: ByteBuffer(), at: WallTime(milliseconds: 0))

@@ -33,7 +33,7 @@ extension Node {
             if !self.locks.tags.isEmpty, let tag = self.locks.tags[write.id], let index = self.locks.index(of: tag),
                 !self.locks[index].purpose.isWrite
             {
-                self.writeLocked(index, write, target)
+                self.writeLocked(index, write, target, isAdmitted: true)
                 return true
             }
             guard case .put(let put) = write, put.ifAbsent || put.ifUnchanged else { return false }
@@ -94,8 +94,7 @@ extension Node {
                 isLonely = false
             }
         }
-        if readers.count > 1 { readers.sort { (Self.rank($0, token), $0) < (Self.rank($1, token), $1) } }
-        var owners = readers
+        Self.sortInLockOrder(&readers, for: token)
         if let localIndex = readers.firstIndex(of: self.me) {
             for place in (0..<localIndex).reversed() { readers.swapAt(place, place + 1) }
         }
@@ -106,16 +105,15 @@ extension Node {
         let least = isStrict ? overlap.raised(to: Needed(self.locks[index].needs.all, 0)) : overlap
         var chosen = SlotSet()
         var suffices = false
-        for node in readers {
-            guard !suffices, let place = replicas.owners.slot(of: node) else {
-                owners.removeAll { $0 == node }
-                continue
-            }
+        for node in readers where !suffices {
+            guard let place = replicas.owners.slot(of: node) else { preconditionFailure("a reader is not an owner") }
             chosen.insert(place)
             suffices = replicas.suffices(chosen, overlap: least)
         }
+        var owners = Array(readers.prefix(chosen.count))
+        Self.sortInLockOrder(&owners, for: token)
         if isStrict, suffices {
-            readers.removeAll { !owners.contains($0) }
+            readers.removeLast(readers.count - owners.count)
             if let localIndex = readers.firstIndex(of: self.me) { readers.swapAt(0, localIndex) }
         }
         while readers.count > self.locks[index].needs.all, let last = readers.last, self.isAvoided(last),
@@ -136,9 +134,13 @@ extension Node {
         if self.locks[index].isLockedByFew { self.counters.lockedByFew += 1 }
         self.locks[index].owners = consume owners
         self.locks[index].generation = self.ringChange.generation
-        let isQuick = self.locks[index].path == .undecided && self.lockQuickly(index)
-        self.locks[index].path = isQuick ? .quick : .ordered
-        if !isQuick { self.askNext(index) }
+        if self.locks[index].path == .undecided, self.lockQuickly(index) || self.lockInParallel(index) { return }
+        self.locks[index].path = .ordered
+        self.askNext(index)
+    }
+
+    private static func sortInLockOrder(_ owners: inout [NodeID], for token: Token) {
+        if owners.count > 1 { owners.sort { (self.rank($0, token), $0) < (self.rank($1, token), $1) } }
     }
 
     /// Schedules another attempt, because too few owners are available now but others are still alive.
@@ -195,13 +197,13 @@ extension Node {
     /// Handles an owner's answer to a lock request: granted, queued or refused.
     mutating func onLockAnswer(from node: NodeID, _ tag: UInt64, _ answer: LockGrantTable.Answer) {
         self.stopTimer(.read, tag, at: node)
-        guard let index = self.locks.index(of: tag), case .asking(let since, _) = self.locks[index].phase,
-            self.locks[index].owners[self.locks[index].granted] == node
-        else { return }
+        guard let index = self.locks.index(of: tag), self.awaitsGrant(index, from: node) else { return }
         switch answer {
         case .waits:
             guard self.locks[index].waits else { return self.endLock(index, .failed(.lockBusy)) }
-            if self.locks[index].path == .quick { return self.chooseOthers(index, than: nil) }
+            guard self.locks[index].path == .ordered, case .asking(let since, _) = self.locks[index].phase else {
+                return self.chooseOthers(index, than: nil)
+            }
             self.locks[index].phase = .asking(since: since, isInLine: true)
             self.locks[index].inLineSince = self.locks[index].inLineSince ?? self.now.instant
         case .refused:
@@ -209,8 +211,18 @@ extension Node {
             guard self.now.instant < self.locks[index].deadline else { return self.failLock(index) }
             self.chooseOthers(index, than: node)
         case .granted:
+            guard case .asking = self.locks[index].phase else { return }
             self.locks[index].granted += 1
             self.askNext(index)
+        }
+    }
+
+    private mutating func awaitsGrant(_ index: Int, from node: NodeID) -> Bool {
+        switch self.locks[index].phase {
+        case .asking: self.locks[index].owners[self.locks[index].granted] == node
+        case .reading where self.locks[index].path == .parallel:
+            self.locks[index].strict?.confirming == nil && self.locks[index].replicas.isWaiting(for: node)
+        case .reading, .looking, .locked, .writing: false
         }
     }
 
@@ -219,8 +231,9 @@ extension Node {
     /// Performs the write for which an object is locked.
     ///
     /// The write is timestamped after the value that was read, but before any plain write that was in flight meanwhile.
-    /// The next holder must see it, so its quorum is at least the bucket's W.
-    mutating func writeLocked(_ index: Int, _ request: WriteRequest, _ target: ReplyTarget) {
+    /// The next holder must see it, so its quorum is at least the bucket's W. `isAdmitted` means that the request has
+    /// passed admission in this step.
+    mutating func writeLocked(_ index: Int, _ request: WriteRequest, _ target: ReplyTarget, isAdmitted: Bool = false) {
         let left = self.locks[index].writeBy.since(self.now.instant)
         guard case .locked = self.locks[index].phase, left > .zero else {
             return self.answer(target, .failed(.overloaded))
@@ -238,24 +251,27 @@ extension Node {
         var sizes = request.sizes
         if needs.all.isBelow(standard) { sizes.all = .standard }
         if !mayCountFallbacks { sizes.primaries = .matching }
-        let write = self.lockedWrite(index, request, sizes: sizes)
+        let (write, hasNewContents) = self.lockedWrite(index, request, sizes: sizes)
         let unasked = self.options.lockLease.nanoseconds - LockOperation.renewBefore.nanoseconds
-        let timeout = TimeSpan(nanoseconds: left.nanoseconds + (self.locks[index].renewal == nil ? unasked : 0))
-        let transfer = TimeSpan.transfer(ofBytes: ClientRequest.write(write).valueBytes)
-        self.onRequest(
-            .write(write), .lock(self.locks.tag(index)),
-            timeout: timeout + transfer)
+        let lease = TimeSpan(nanoseconds: left.nanoseconds + (self.locks[index].renewal == nil ? unasked : 0))
+        let timeout = lease + .transfer(ofBytes: ClientRequest.write(write).valueBytes)
+        let lock = ReplyTarget.lock(self.locks.tag(index))
+        guard isAdmitted, !hasNewContents, let needs = self.needed(by: write, in: self.quorums) else {
+            return self.onRequest(.write(write), lock, timeout: timeout)
+        }
+        self.beginAdmitted(.write(write), self.locks[index].name, lock, needs: needs, timeout: timeout)
     }
 
-    /// Completes the write with the context, timestamp and ballot from the locked read.
+    /// Completes the write with the context, timestamp and ballot from the locked read. `hasNewContents` means that its
+    /// value or metadata may have changed, and must be checked against the limits again.
     private mutating func lockedWrite(
         _ index: Int, _ request: WriteRequest, sizes: (all: QuorumSize, primaries: QuorumSize)
-    ) -> WriteRequest {
+    ) -> (write: WriteRequest, hasNewContents: Bool) {
         let read = self.locks[index].read
         guard let strict = self.locks[index].strict, let ballot = strict.ballot else {
             let request = request.with(sizes: sizes)
-            if case .write(let put) = self.locks[index].purpose, !put.ifAbsent { return request }
-            return self.prepared(request, after: read.record, at: read.at)
+            if case .write(let put) = self.locks[index].purpose, !put.ifAbsent { return (request, false) }
+            return (self.prepared(request, after: read.record, at: read.at), true)
         }
         self.locks[index].strict?.hasProposed = true
         var put = request.asPut
@@ -266,13 +282,11 @@ extension Node {
         // versions that were read. A restored value keeps its timestamp, even if it is written only when the key is
         // absent.
         if case .write(let original) = self.locks[index].purpose, !original.ifAbsent || original.skipsClientLimits {
-            return .put(put)
+            return (.put(put), false)
         }
         // The promises keep the record of every owner that can coordinate this write as it was read.
-        if self.locks[index].isUnanimous, self.isPreparedByStore(put, after: read.record) {
-            return .put(put)
-        }
-        return self.prepared(.put(put), after: read.record, at: read.at)
+        if self.locks[index].isUnanimous, self.isPreparedByStore(put, after: read.record) { return (.put(put), false) }
+        return (self.prepared(.put(put), after: read.record, at: read.at), true)
     }
 
     /// Processes the responses to locked writes, and ends their locks.

@@ -49,6 +49,7 @@ extension Node {
             self.locks[index].allowsFastPath, self.otherRing == nil,
             self.locks.grants.take(LockGrantTable.LockGrant(holder: self.me, tag: tag, until: until), for: name)
         else { return false }
+        self.locks[index].path = .quick
         self.locks[index].owners.swapAt(0, localIndex)
         // Without fallbacks, these two owners have every write that W owners have acknowledged. A journal is still read
         // from all owners. Otherwise a sibling that a crash left on a third owner would force each write to send that
@@ -73,6 +74,26 @@ extension Node {
             } else {
                 self.fetchLocked(index, from: node, whole: false)
             }
+        }
+        return true
+    }
+
+    /// Tries the parallel path, for a strict key that only other nodes lock. Returns false if it does not apply.
+    ///
+    /// One owner may be read before another has granted the lock. That is safe, because its promise rejects any write
+    /// with a lower ballot in between. No owner queues the request, so their order cannot cause a deadlock.
+    mutating func lockInParallel(_ index: Int) -> Bool {
+        guard self.locks[index].strict != nil, self.locks[index].allowsFastPath, self.otherRing == nil,
+            !self.locks[index].owners.contains(self.me)
+        else { return false }
+        self.locks[index].path = .parallel
+        self.locks[index].granted = self.locks[index].owners.count
+        self.locks[index].phase = .reading(since: self.now.instant)
+        self.locks[index].replicas.begin()
+        let until = self.locks[index].deadline.advanced(by: self.options.lockFarewell)
+        let milliseconds = UInt32(clamping: until.since(self.now.instant).wholeMilliseconds)
+        for (place, node) in self.locks[index].replicas.readers.enumerated() {
+            self.askForPromise(index, of: node, whole: place == 0, grant: .wanted(milliseconds: milliseconds))
         }
         return true
     }

@@ -81,6 +81,14 @@ extension Node {
             return self.answer(target, .failed(failure))
         }
         guard !self.locksFirst(request, target, timeout: timeout) else { return }
+        self.beginAdmitted(request, name, target, needs: needs, timeout: timeout, mayJoinRound: mayJoinRound)
+    }
+
+    /// Continues a request that has been admitted, and that holds any lock that it needs.
+    mutating func beginAdmitted(
+        _ request: ClientRequest, _ name: ObjectName, _ target: ReplyTarget, needs: (all: Needed, primaries: Needed),
+        timeout: TimeSpan, mayJoinRound: Bool = false
+    ) {
         let deadline = self.now.instant.advanced(by: min(max(timeout, .milliseconds(1)), self.options.timeoutMost))
         var route = Route(target: target, needed: needs.all, primariesNeeded: needs.primaries, deadline: deadline)
         switch request {

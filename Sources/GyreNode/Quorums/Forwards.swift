@@ -84,10 +84,17 @@ extension Node {
     /// The other nodes that could coordinate a request. A slow owner comes after the other owners, but before
     /// fallbacks.
     func coordinators(among replicas: ReplicaSet, for target: ReplyTarget, besides other: NodeID?) -> [NodeID] {
-        let owners = replicas.primaries.intersection(replicas.readPlaces).map { replicas.node(at: $0) }
-        let fallbacks = replicas.replaced.intersection(replicas.readPlaces).map { replicas.node(at: $0) }
-        var candidates = (self.slowestLast(owners) + fallbacks)
-            .filter { $0 != self.me && $0 != other && self.isReachable($0) }
+        var candidates: [NodeID] = []
+        candidates.reserveCapacity(replicas.readPlaces.count)
+        func add(_ places: SlotSet) {
+            for place in places.intersection(replicas.readPlaces) {
+                let node = replicas.node(at: place)
+                if node != self.me, node != other, self.isReachable(node) { candidates.append(node) }
+            }
+        }
+        add(replicas.primaries)
+        candidates = self.slowestLast(candidates)
+        add(replicas.replaced)
         if case .lock(let tag) = target, let index = self.locks.index(of: tag) {
             // Prefer owners that granted the lock. On others, the write could deadlock with a waiting transaction.
             let granting = self.locks[index].owners
