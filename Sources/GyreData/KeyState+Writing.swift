@@ -82,16 +82,7 @@ extension KeyState {
             writes: writes, primaryWrites: primaryWrites)
         if self.exists { put.diskNeed = self.diskNeed }
         var intent = Intent(expiry: self.expiry)
-        if !self.exists, byRules {
-            put.metadata = Counter.ending
-            // Include the `HiddenNumbers`. The node cannot derive them, because it reads only the journal's tail.
-            if var members = self.stored?.journal?.all, members.hasNumbers, !self.wasLarge {
-                members.removeAll()
-                intent.note(members)
-                (put.value, put.metadata) = (members.encodedWithHidden, Counter.ending(members.kind).intending(intent))
-            }
-            return .put(put)
-        }
+        if !self.exists, byRules { return self.ending(from: put, intent) }
         if !self.exists, let found = self.stored?.version { return self.removal(of: found, from: put) }
         switch self.edit {
         case .expiry where byRules:
@@ -160,6 +151,20 @@ extension KeyState {
         put.primaryWrites = .quorum
         if let head = replay.head { put.metadata = head.added(to: put.metadata) }
         intent.set(.replays)
+    }
+
+    /// Builds the delete for a key that is written by the merge rules.
+    private func ending(from put: PutRequest, _ intent: Intent) -> ClientRequest {
+        var put = put
+        put.metadata = Counter.ending
+        // Include the `HiddenNumbers`. The node cannot derive them, because it reads only the journal's tail.
+        if var members = self.stored?.journal?.all, members.hasNumbers, !self.wasLarge {
+            var intent = intent
+            members.removeAll()
+            intent.note(members)
+            (put.value, put.metadata) = (members.encodedWithHidden, Counter.ending(members.kind).intending(intent))
+        }
+        return .put(put)
     }
 
     /// Builds the delete for a key that is not written by the merge rules. It removes exactly what was read, so

@@ -99,7 +99,7 @@ extension Failure {
         case .absentNodes: "some writes cannot be found while too many nodes are down or waiting for hints"
         case .exists: "the key already exists"
         case .lockBusy: "the key is locked by another request"
-        case .lockTimeout: "the key stayed locked by a slow script or transaction"
+        case .lockTimeout: "the key stayed locked by a slow script, transaction or node"
         case .conflict: "another request changed the key concurrently"
         case .unexpectedResponse: "a node sent an unexpected response"
         }

@@ -89,7 +89,6 @@ public enum RecordRules {
     /// Like `update`, but without the fast path for ordinary puts.
     public static func updateDecoded(_ stored: StoredRecord, _ update: Update, name: ObjectName) -> RecordDecision {
         guard var siblings = self.siblings(of: stored) else { return RecordDecision(.refused(.corrupt)) }
-        let shown: VersionVector
         var entry: ByteBuffer?
         switch update {
         case .put(
@@ -151,22 +150,30 @@ public enum RecordRules {
             if after > Siblings.siblingsMax, after > before, !skipsLimits {
                 return RecordDecision(.refused(.tooManySiblings(limit: Siblings.siblingsMax)))
             }
-            shown = siblings.contextAfterPut(of: version.dot)
+            let shown = siblings.contextAfterPut(of: version.dot)
+            return self.decision(for: siblings, after: stored, update, shown: shown, entry: entry, name: name)
         case .delete(let seen, let now, let marker):
-            // A context without room for the marker's dot must not prevent the delete.
-            if var marker, siblings.needsDeleteMarker(seen: seen), self.fit(&marker, into: siblings.context) {
-                let put = Update.put(marker, seen: seen, ifAbsent: false, now: now, collecting: .ended, byRules: true)
-                return self.updateDecoded(stored, put, name: name)
-            }
-            let before = siblings
-            siblings.delete(seen: seen)
-            shown = siblings.contextAfterDelete()
-            // A delete that changes nothing needs no write.
-            if siblings == before, case .present(let record) = stored {
-                return RecordDecision(.updated(record.body, record.digest, context: shown, change: nil))
-            }
+            return self.delete(from: siblings, stored, seen: seen, now: now, marker: marker, name: name)
         }
-        return self.decision(for: siblings, after: stored, update, shown: shown, entry: entry, name: name)
+    }
+
+    private static func delete(
+        from before: Siblings, _ stored: StoredRecord, seen: Seen, now: WallTime, marker: Version?, name: ObjectName
+    ) -> RecordDecision {
+        // A context without room for the marker's dot must not prevent the delete.
+        if var marker, before.needsDeleteMarker(seen: seen), self.fit(&marker, into: before.context) {
+            let put = Update.put(marker, seen: seen, ifAbsent: false, now: now, collecting: .ended, byRules: true)
+            return self.updateDecoded(stored, put, name: name)
+        }
+        var siblings = before
+        siblings.delete(seen: seen)
+        let shown = siblings.contextAfterDelete()
+        // A delete that changes nothing needs no write.
+        if siblings == before, case .present(let record) = stored {
+            return RecordDecision(.updated(record.body, record.digest, context: shown, change: nil))
+        }
+        let update = Update.delete(seen: seen, now: now, marker: marker)
+        return self.decision(for: siblings, after: stored, update, shown: shown, entry: nil, name: name)
     }
 
     /// Decodes the stored record. An absent record gives empty siblings, and a corrupt record gives nil.

@@ -24,7 +24,7 @@ struct ScriptWaitTests {
         let cluster = try RedisCluster.strict(nodes: 3)
         try cluster.send(cluster.connect(0), "EVAL 'INCR u;SLEEP 9000' 1 u")
         try converse(
-            "\(command) -> -UNAVAILABLE the key stayed locked by a slow script or transaction; nothing was changed",
+            "\(command) -> -UNAVAILABLE the key stayed locked by a slow script, transaction or node; nothing was changed",
             in: cluster, on: cluster.connect(1))
     }
 

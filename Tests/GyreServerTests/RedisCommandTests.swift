@@ -62,8 +62,13 @@ extension TestServer {
                 $0.name = "second"
                 $0.seeds = [first.server.listen]
             }
-            let socket = try RedisSocket(port: first.resp)
-            while case .error = try socket.ask("SET", "ready", "yes") { try await Task.sleep(for: .milliseconds(20)) }
+            // One node can reach the other a few milliseconds before the reverse is true.
+            for node in [first, second] {
+                let socket = try RedisSocket(port: node.resp)
+                while case .error = try socket.ask("SET", "ready", "yes") {
+                    try await Task.sleep(for: .milliseconds(20))
+                }
+            }
             try await body(first, second)
             try await second.stop()
         }

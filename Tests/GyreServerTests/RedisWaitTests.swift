@@ -64,7 +64,8 @@ struct RedisWaitTests {
             try await self.settle(second, waiting: 1)
             let began = ContinuousClock.now
             #expect(try giver.ask("RPUSH", "jobs", "a") == .integer(1))
-            #expect(try waiting.receive() == Self.pair("jobs", "a"))
+            let reply = try waiting.receive()
+            #expect(reply == Self.pair("jobs", "a"))
             // The bound is the promise: the push wakes the client, and not the poll that runs every ten seconds.
             #expect(ContinuousClock.now - began < .seconds(9))
         }

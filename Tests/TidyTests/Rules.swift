@@ -39,7 +39,7 @@ enum Rules {
 
     /// Tests go through the face of a pure module, which is small enough for that.
     ///
-    /// The mechanisms of the node are an exception. Their tests supply a host, and a `package` host protocol would
+    /// The mechanisms of the node are an exception. Their tests supply a host, and a `public` host protocol would
     /// expose all the node's methods that it names.
     static func testableImports(_ file: SourceFile) -> [Finding] {
         guard !file.path.hasPrefix("Tests/GyreNodeTests/Mechanisms/") else { return [] }

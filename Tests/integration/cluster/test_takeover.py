@@ -142,7 +142,7 @@ def test_removing_a_node_that_died_during_its_takeover_spares_the_old_one(cluste
     for node in old, blocker:
         node.start()
     until(lambda: any("gives its position back" in text for text in nodes[0].json("status")["problems"]), "status explains")
-    until(lambda: old.http("GET", "/readyz").status == 503, "the old node is not ready")
+    until(lambda: old.http("GET", "/readyz?replica").status == 503, "the old node is no replica")
     assert "would be removed too" in nodes[0].gyre("remove", new.name, code=64).stderr
     new.start()
     until(lambda: not replaced_id(new), "the position is given back")

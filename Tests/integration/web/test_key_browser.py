@@ -152,7 +152,7 @@ def test_values_of_all_types_are_shown(node, page):
     enter(page, "carts", "")
     opens(page, "ada", "2 siblings", "plums", "cherries", "text/plain", "Shop<b>north</b>", "n12 versions", "n22 versions", "n32 versions")
     screenshots(page, "key-siblings")
-    opens(page, "tags", "2 siblings", "mergedset2 members", "0left1right")
+    opens(page, "tags", "set2 members", "0left1right", "n12 versions")
     assert_no_errors(page, node)
 
 

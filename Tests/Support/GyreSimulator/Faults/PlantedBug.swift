@@ -215,6 +215,10 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case storeWithoutLock
     /// The writes of a pipeline start at once, as if each had its own connection.
     case overlapPipeline
+    /// The partner of a read round confirms the records of the node that asks, whatever it stores itself.
+    case confirmRoundUnseen
+    /// The gets of a pipeline read only one replica.
+    case snapshotFromOneReplica
     /// During a backup cut, a node resumes writes as soon as it has taken its snapshot, without waiting to be released.
     case resumeBeforeRelease
     /// A backup leaves out the prepared records of committed transactions.
@@ -287,7 +291,9 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     }
 
     /// Whether only the strict workload or a schedule can detect the bug.
-    package var needsStrictWorkload: Bool { self.isOfBallots || self == .overlapPipeline }
+    package var needsStrictWorkload: Bool {
+        self.isOfBallots || [.overlapPipeline, .confirmRoundUnseen, .snapshotFromOneReplica].contains(self)
+    }
 
     /// Whether the bug concerns strict keys, and so requires the strict workload or a schedule.
     package var isOfBallots: Bool {

@@ -25,7 +25,8 @@ struct BallotBugState {
 extension SimWorld {
     /// Returns the message to send in place of `message`, or nil if a forged reply is returned instead.
     func withBallotBug(_ message: PeerMessage, from: Int, to: Int) -> PeerMessage? {
-        guard let bug = self.options.plantedBug, bug.isOfBallots, let cluster = self.nodes[from].clusterID else {
+        guard let bug = self.options.plantedBug, bug.needsStrictWorkload, let cluster = self.nodes[from].clusterID
+        else {
             return message
         }
         func stored(_ name: ObjectName, at index: Int) -> WriteBallot {
@@ -37,6 +38,12 @@ extension SimWorld {
         case (.readUnconfirmed, .fetch(let tag, let name, false)) where stored(name, at: from) > stored(name, at: to):
             guard let record = self.nodes[from].disk.storedBody(name) else { return message }
             self.forge(.fetched(tag: tag, .digest(RecordDigest(of: record, name: name).rawValue)), from: to, to: from)
+            return nil
+        case (.confirmRoundUnseen, .fetchDigests(let tag, let names)):
+            let digests = names.map { name in
+                self.nodes[from].disk.storedBody(name).map { RecordDigest(of: $0, name: name).rawValue } ?? 0
+            }
+            self.forge(.digests(tag: tag, digests), from: to, to: from)
             return nil
         case (.skipConfirmation, .replicate(let tag, _, _, _, .confirmation)):
             self.forge(.replicated(tag: tag, .durable), from: to, to: from)

@@ -129,6 +129,12 @@ final class SimRedisHost: RedisHost {
     }
 
     func readRound(_ names: [ObjectName], each: @escaping (Int, ClientResponse) -> Void) {
+        if self.world.options.plantedBug == .snapshotFromOneReplica {
+            for (place, name) in names.enumerated() {
+                self.ask(.get(GetRequest(name: name, reads: .one)), timeout: .seconds(1)) { each(place, $0) }
+            }
+            return
+        }
         let gets = names.indices.map { place in
             self.requests += 1
             self.waiting[self.requests] = { each(place, $0) }

@@ -3,9 +3,8 @@ import GyreNode
 import GyreStorage
 
 extension SimulationOptions {
-    /// Whether the nodes of this run have a record cache. Two seeds of three do. Runs with an injected bug never do,
-    /// because several of the bugs change the requests that reach the disk.
-    var cachesReads: Bool { self.plantedBug == nil && self.seed % 3 != 0 }
+    /// Whether the nodes of this run have a record cache, which read rounds need. Two seeds of three do.
+    var cachesReads: Bool { self.seed % 3 != 0 }
 }
 
 extension SimWorld {
