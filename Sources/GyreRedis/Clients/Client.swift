@@ -83,6 +83,8 @@ public final class Client {
     var listedBlocks: Set<Int>? { self.service.clusterMode.redirection(for: self)?.listedBlocks }
     /// The number of replies that have not been sent yet.
     public var pendingCount: Int { self.pipeline.count }
+    /// The number of `PipelineGroup`s that are running as transactions.
+    public internal(set) var runningGroups = 0
     public var isBlocked: Bool { self.blocked != nil }
     /// The latest command, as `CLIENT LIST` shows it.
     public var lastCommandName: String {

@@ -207,7 +207,9 @@ extension Client {
             return true
         }
         let batch = group.batch(self.service)
+        self.runningGroups += 1
         batch.run { result in
+            self.runningGroups -= 1
             batch.noteWrites(in: &self.written)
             let replies = self.replies(of: group, result, took: self.service.host.instant.since(beganAt))
             self.end(group, replies: replies)

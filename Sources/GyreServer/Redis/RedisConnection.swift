@@ -194,7 +194,9 @@ final class RedisConnection: ChannelInboundHandler, AnsweringConnection, Connect
     var hasRoom: Bool {
         let client = self.client
         let pending = client.pendingCount
-        guard !client.isPaused, !self.waitsForTurn, pending < self.shell.limits.requestsInFlightMax, self.isWritable,
+        // While a group commits, the next one can be read in full.
+        let pendingMax = self.shell.limits.requestsInFlightMax * (client.runningGroups > 0 ? 2 : 1)
+        guard !client.isPaused, !self.waitsForTurn, pending < pendingMax, self.isWritable,
             self.context != nil, self.overflow == nil
         else { return false }
         let (outputBytes, room) = (self.output.unsentBytes, self.shell.answerRoom)
