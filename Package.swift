@@ -74,7 +74,7 @@ func tests(_ name: String, _ needs: [Target.Dependency], data: [String] = []) ->
     .testTarget(name: name, dependencies: needs + ["SerialTests"], exclude: data, swiftSettings: settings)
 }
 
-/// The functions of LevelDB whose calls go to CLevelLog: `Version::UpdateStats`, `ReadBlock`, `Table::Open` and
+/// The functions of LevelDB whose calls go to CLevelDBEnvironment: `Version::UpdateStats`, `ReadBlock`, `Table::Open` and
 /// `InternalKeyComparator::Compare`.
 let wrappedLevelDBFunctions = [
     "_ZN7leveldb7Version11UpdateStatsERKNS0_8GetStatsE",
@@ -118,15 +118,13 @@ let package = Package(
         .package(url: "https://github.com/apple/swift-asn1", from: "1.7.4"),
     ],
     targets: [
-        .target(name: "CAllocator", publicHeadersPath: "include"),
-        .target(name: "CArguments", publicHeadersPath: "include"),
         .target(name: "COpenAPI", exclude: ["openapi.json"], publicHeadersPath: "include"),
-        .target(name: "CPriority", publicHeadersPath: "include"),
+        .target(name: "CProcess", publicHeadersPath: "include"),
         .target(name: "CXXHash", publicHeadersPath: "include"),
         .systemLibrary(name: "CLevelDB", providers: [.apt(["libleveldb-dev", "libsnappy-dev"])]),
         // Lua as Redis has it, and two of its libraries.
         .target(
-            name: "CScripts", publicHeadersPath: "include",
+            name: "CLua", publicHeadersPath: "include",
             linkerSettings: [":liblua5.1-cjson.a", ":liblua5.1-bitop.a", ":liblua5.1.a", "m"].map { .linkedLibrary($0) }
                 + [.unsafeFlags(["-Xlinker", "--wrap=luaS_newlstr", "-Xlinker", "--wrap=luaH_set"])]
         ),
@@ -136,7 +134,7 @@ let package = Package(
         .systemLibrary(name: "CZlib", providers: [.apt(["zlib1g-dev"])]),
         // Archives and not the shared libraries, as libyaml below: a bare Debian runs the program as it is.
         .target(
-            name: "CLevelLog", publicHeadersPath: "include",
+            name: "CLevelDBEnvironment", publicHeadersPath: "include",
             linkerSettings: [":libleveldb.a", ":libsnappy.a", "stdc++"].map { .linkedLibrary($0) }
                 + [.unsafeFlags(wrappedLevelDBFunctions.flatMap { ["-Xlinker", "--wrap=" + $0] }), fastLinker]),
 
@@ -161,13 +159,16 @@ let package = Package(
         hotModule("GyreWire", ["GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", nioCore]),
         hotModule(
             "GyreLevelDB",
-            ["CLevelDB", "CLevelLog", "GyreBase", "GyreCausality", "GyreStorage", "GyreSystem", nioCore, nioLocks]),
+            [
+                "CLevelDB", "CLevelDBEnvironment", "GyreBase", "GyreCausality", "GyreStorage", "GyreSystem", nioCore,
+                nioLocks,
+            ]),
         hotModule(
             "GyreServer",
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreStorage",
                 "GyreNode", "GyreWire", "GyreLevelDB", "GyreMetrics", "GyreTracing", "GyreSecurity", "GyreTLS",
-                "GyreSockets", "GyreData", "GyreRedis", "GyreInquiries", "CAllocator", "CScripts", "GyreSystem",
+                "GyreSockets", "GyreData", "GyreRedis", "GyreInquiries", "CProcess", "CLua", "GyreSystem",
                 nioCore, nioPosix,
                 nioLocks,
                 logging,
@@ -229,7 +230,7 @@ let package = Package(
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreServer", "GyreClient",
                 "GyreReports", "GyreMetrics", "GyreTracing", "GyreHTTP", "GyreBackup", "GyreSecurity",
                 "GyreTLS", "GyreInquiries", "GyreData", "GyreRedis", "GyreS3",
-                "CArguments", "CPriority", "CYAML", "CZlib", "GyreSystem", "GyreTables", arguments,
+                "CProcess", "CYAML", "CZlib", "GyreSystem", "GyreTables", arguments,
                 histogram, lifecycle,
                 logging,
                 coreMetrics, nioCore,
@@ -307,7 +308,8 @@ let package = Package(
         tests(
             "StorageConformanceTests",
             [
-                "CLevelDB", "CLevelLog", "GyreBase", "GyreCausality", "GyreStorage", "GyreLevelDB", "StorageTorture",
+                "CLevelDB", "CLevelDBEnvironment", "GyreBase", "GyreCausality", "GyreStorage", "GyreLevelDB",
+                "StorageTorture",
                 "GyreSystem", "TestSize", nioCore, nioLocks,
             ]
         ),

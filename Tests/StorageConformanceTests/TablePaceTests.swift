@@ -1,4 +1,4 @@
-import CLevelLog
+import CLevelDBEnvironment
 import Testing
 
 @testable import GyreLevelDB

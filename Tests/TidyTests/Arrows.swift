@@ -25,12 +25,12 @@ enum Arrows {
         "GyreInquiries": words("GyreBase GyreMessages NIOCore Foundation FoundationEssentials"),
         "GyreWire": words("GyreBase GyreCausality GyreMembership GyreMessages NIOCore"),
         "GyreLevelDB": words(
-            "CLevelDB CLevelLog GyreBase GyreCausality GyreStorage GyreSystem NIOCore NIOConcurrencyHelpers"
+            "CLevelDB CLevelDBEnvironment GyreBase GyreCausality GyreStorage GyreSystem NIOCore NIOConcurrencyHelpers"
         )
         .union(platform),
         "GyreServer": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage GyreNode GyreWire"
-                + " GyreData GyreRedis GyreLevelDB GyreMetrics GyreTracing GyreSecurity GyreSockets GyreTLS GyreInquiries CAllocator CScripts Tracing GyreSystem NIOCore NIOPosix NIOConcurrencyHelpers Logging CoreMetrics ServiceLifecycle"
+                + " GyreData GyreRedis GyreLevelDB GyreMetrics GyreTracing GyreSecurity GyreSockets GyreTLS GyreInquiries CProcess CLua Tracing GyreSystem NIOCore NIOPosix NIOConcurrencyHelpers Logging CoreMetrics ServiceLifecycle"
         ).union(platform),
         "GyreClient": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreWire GyreData GyreSockets GyreTLS GyreSystem NIOCore NIOPosix"
@@ -62,7 +62,7 @@ enum Arrows {
         ),
         "gyre": words(
             "GyreBase GyreCausality GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics GyreHTTP GyreS3"
-                + " GyreTracing GyreTables GyreBackup GyreSecurity GyreTLS GyreInquiries GyreData GyreRedis CArguments CYAML CZlib GyreSystem ArgumentParser Histogram ServiceLifecycle Logging CoreMetrics NIOCore NIOPosix"
+                + " GyreTracing GyreTables GyreBackup GyreSecurity GyreTLS GyreInquiries GyreData GyreRedis CProcess CYAML CZlib GyreSystem ArgumentParser Histogram ServiceLifecycle Logging CoreMetrics NIOCore NIOPosix"
         ).union(platform),
     ]
 

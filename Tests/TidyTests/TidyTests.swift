@@ -30,8 +30,8 @@ import Testing
 
     @Test func theLibrariesInCHaveOneRoomEach() {
         for (library, room) in [
-            ("CXXHash", "GyreBase"), ("CLevelDB", "GyreLevelDB"), ("CYAML", "gyre"), ("CArguments", "gyre"),
-            ("CAllocator", "GyreServer"), ("CZlib", "gyre"), ("COpenAPI", "GyreHTTP"), ("CExpat", "GyreS3"),
+            ("CXXHash", "GyreBase"), ("CLevelDB", "GyreLevelDB"), ("CYAML", "gyre"), ("CLua", "GyreServer"),
+            ("CZlib", "gyre"), ("COpenAPI", "GyreHTTP"), ("CExpat", "GyreS3"),
         ] {
             #expect(Arrows.allowed.filter { $0.value.contains(library) }.map(\.key) == [room])
         }

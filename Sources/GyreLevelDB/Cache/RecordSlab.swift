@@ -1,4 +1,4 @@
-import CLevelLog
+import CLevelDBEnvironment
 import Glibc
 import GyreBase
 import GyreStorage

@@ -1,5 +1,5 @@
 import CLevelDB
-import CLevelLog
+import CLevelDBEnvironment
 import GyreStorage
 import GyreSystem
 import NIOCore

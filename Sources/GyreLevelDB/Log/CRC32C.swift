@@ -1,4 +1,4 @@
-import CLevelLog
+import CLevelDBEnvironment
 
 /// The checksum that LevelDB's logs carry: CRC-32C (Castagnoli), as RFC 3720 Appendix B.4 defines it.
 enum CRC32C {

@@ -3,7 +3,7 @@ import GyreSystem
 
 /// Truncates incomplete writes from the end of LevelDB's write-ahead logs, before LevelDB reads them.
 ///
-/// Logs are preallocated (`CLevelLog`), so after a crash a log ends in zeros. These may follow a torn write, of which
+/// Logs are preallocated (`CLevelDBEnvironment`), so after a crash a log ends in zeros. These may follow a torn write, of which
 /// any subset of pages reached the disk. LevelDB recognizes a torn write only if the file ends in the middle of a
 /// record. It treats any other invalid record as corruption and refuses to open the store.
 ///

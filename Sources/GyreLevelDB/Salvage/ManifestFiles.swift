@@ -3,7 +3,7 @@ import GyreSystem
 
 /// The manifest of a store, its mirror, and the file `CURRENT` that names it.
 ///
-/// `CLevelLog` syncs each edit to both `MANIFEST-N` and `MIRROR-N` before LevelDB acts on it, so either file suffices.
+/// `CLevelDBEnvironment` syncs each edit to both `MANIFEST-N` and `MIRROR-N` before LevelDB acts on it, so either file suffices.
 struct ManifestFiles {
     private static let manifestPrefix = "MANIFEST-"
     private static let mirrorPrefix = "MIRROR-"

@@ -1,4 +1,4 @@
-import CLevelLog
+import CLevelDBEnvironment
 
 /// Rebuilds a damaged index from the table's other blocks, which are found by their checksums.
 extension PatchedTable {

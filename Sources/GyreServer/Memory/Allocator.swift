@@ -1,4 +1,4 @@
-import CAllocator
+import CProcess
 
 /// Controls when freed memory is returned to the operating system.
 package enum Allocator {

@@ -1,4 +1,4 @@
-import CScripts
+import CLua
 import GyreBase
 import GyreMessages
 import GyreRedis

@@ -1,4 +1,4 @@
-import CScripts
+import CLua
 import Glibc
 import GyreCausality
 import GyreMessages

@@ -1,5 +1,3 @@
-#include "CPriority.h"
-
 #include <errno.h>
 #include <sys/resource.h>
 #include <sys/syscall.h>
