@@ -152,10 +152,10 @@ let package = Package(
                 nioCore,
             ]
         ),
-        module("GyreCut", ["GyreBase", "GyreCausality", "GyreMerkle", "GyreMessages", "GyreStorage", nioCore]),
-        hotModule("GyreData", ["GyreBase", "GyreCausality", "GyreMessages", nioCore]),
-        hotModule("GyreRedis", ["GyreBase", "GyreCausality", "GyreData", "GyreMessages", nioCore, realModule]),
-        module("GyreInquiries", ["GyreBase", "GyreMessages", nioCore]),
+        module("GyreBackupCut", ["GyreBase", "GyreCausality", "GyreMerkle", "GyreMessages", "GyreStorage", nioCore]),
+        hotModule("GyreExecutor", ["GyreBase", "GyreCausality", "GyreMessages", nioCore]),
+        hotModule("GyreRedis", ["GyreBase", "GyreCausality", "GyreExecutor", "GyreMessages", nioCore, realModule]),
+        module("GyreAdmin", ["GyreBase", "GyreMessages", nioCore]),
         hotModule("GyreWire", ["GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", nioCore]),
         hotModule(
             "GyreLevelDB",
@@ -168,7 +168,7 @@ let package = Package(
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreStorage",
                 "GyreNode", "GyreWire", "GyreLevelDB", "GyreMetrics", "GyreTracing", "GyreSecurity", "GyreTLS",
-                "GyreSockets", "GyreData", "GyreRedis", "GyreInquiries", "CProcess", "CLua", "GyreSystem",
+                "GyreSockets", "GyreExecutor", "GyreRedis", "GyreAdmin", "CProcess", "CLua", "GyreSystem",
                 nioCore, nioPosix,
                 nioLocks,
                 logging,
@@ -179,7 +179,7 @@ let package = Package(
             "GyreClient",
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreWire", "GyreSockets",
-                "GyreData", "GyreInquiries",
+                "GyreExecutor", "GyreAdmin",
                 "GyreSystem", nioCore, nioPosix, nioLocks, heap, logging, clientLifecycle,
                 .target(name: "GyreTLS", condition: .when(traits: ["TLS"])),
             ]
@@ -196,26 +196,30 @@ let package = Package(
         module(
             "GyreReports",
             [
-                "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreClient", "GyreInquiries",
+                "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreClient", "GyreAdmin",
                 "GyreSystem", nioCore,
             ]
         ),
         module(
             "GyreBackup",
             [
-                "GyreBase", "GyreCausality", "GyreCut", "GyreMembership", "GyreMerkle", "GyreMessages", "GyreRing",
+                "GyreBase", "GyreCausality", "GyreBackupCut", "GyreMembership", "GyreMerkle", "GyreMessages",
+                "GyreRing",
                 "GyreStorage",
-                "GyreClient", "GyreData", "GyreReports", "GyreInquiries", "GyreS3", "GyreSystem", nioCore,
+                "GyreClient", "GyreExecutor", "GyreReports", "GyreAdmin", "GyreS3", "GyreSystem", nioCore,
             ]
         ),
         module(
-            "GyreTables",
-            ["GyreBase", "GyreCausality", "GyreClient", "GyreData", "GyreRedis", "GyreReports", "GyreSystem", nioCore]),
+            "GyreImportExport",
+            [
+                "GyreBase", "GyreCausality", "GyreClient", "GyreExecutor", "GyreRedis", "GyreReports", "GyreSystem",
+                nioCore,
+            ]),
         module(
             "GyreHTTP",
             [
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreServer", "GyreClient",
-                "GyreData", "GyreReports", "GyreInquiries", "COpenAPI", "CTime",
+                "GyreExecutor", "GyreReports", "GyreAdmin", "COpenAPI", "CTime",
                 "GyreMetrics", "GyreTracing", "GyreRing", "GyreTLS", "GyreSecurity", httpServer, httpTypes, httpParts,
                 coreMetrics, nioHTTP1,
                 nioCore, nioPosix, logging, lifecycle, tracing,
@@ -229,8 +233,8 @@ let package = Package(
             dependencies: [
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreServer", "GyreClient",
                 "GyreReports", "GyreMetrics", "GyreTracing", "GyreHTTP", "GyreBackup", "GyreSecurity",
-                "GyreTLS", "GyreInquiries", "GyreData", "GyreRedis", "GyreS3",
-                "CProcess", "CYAML", "CZlib", "GyreSystem", "GyreTables", arguments,
+                "GyreTLS", "GyreAdmin", "GyreExecutor", "GyreRedis", "GyreS3",
+                "CProcess", "CYAML", "CZlib", "GyreSystem", "GyreImportExport", arguments,
                 histogram, lifecycle,
                 logging,
                 coreMetrics, nioCore,
@@ -262,8 +266,10 @@ let package = Package(
         support(
             "GyreSimulator",
             [
-                "GyreBase", "GyreCausality", "GyreCut", "GyreMerkle", "GyreRing", "GyreMembership", "GyreMessages",
-                "GyreStorage", "GyreNode", "GyreWire", "GyreData", "GyreRedis", "GyreHistory", nioCore, bitSet, heap,
+                "GyreBase", "GyreCausality", "GyreBackupCut", "GyreMerkle", "GyreRing", "GyreMembership",
+                "GyreMessages",
+                "GyreStorage", "GyreNode", "GyreWire", "GyreExecutor", "GyreRedis", "GyreHistory", nioCore, bitSet,
+                heap,
             ]
         ),
         .executableTarget(
@@ -337,7 +343,7 @@ let package = Package(
             [
                 "TestRedis", "TestServer", "TestSize", "TestSocket",
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreWire", "GyreServer", "GyreClient",
-                "GyreRedis", "GyreSecurity", "GyreSockets", "GyreTLS", "GyreInquiries", "GyreReports", nioCore,
+                "GyreRedis", "GyreSecurity", "GyreSockets", "GyreTLS", "GyreAdmin", "GyreReports", nioCore,
                 nioPosix, nioEmbedded, logging,
             ]
         ),
@@ -352,7 +358,8 @@ let package = Package(
         tests(
             "GyreRedisTests",
             [
-                "GyreBase", "GyreCausality", "GyreData", "GyreMessages", "GyreRedis", "GyreSimulator", "GyreStorage",
+                "GyreBase", "GyreCausality", "GyreExecutor", "GyreMessages", "GyreRedis", "GyreSimulator",
+                "GyreStorage",
                 "TestSize",
                 nioCore,
             ]),
@@ -377,7 +384,7 @@ let package = Package(
             [
                 "TestServer", "TestSocket",
                 "GyreBase", "GyreCausality", "GyreClient", "GyreMembership", "GyreMessages", "GyreServer",
-                "GyreReports", "GyreMetrics", "GyreHTTP", "GyreInquiries", nioCore, httpTypes, coreMetrics, lifecycle,
+                "GyreReports", "GyreMetrics", "GyreHTTP", "GyreAdmin", nioCore, httpTypes, coreMetrics, lifecycle,
                 logging, "GyreRing",
             ]
         ),
@@ -388,8 +395,10 @@ let package = Package(
                 nioCore,
             ]),
         tests("GyreS3Tests", ["GyreBase", "GyreS3", "GyreSystem", nioCore, nioHTTP1, nioPosix]),
-        tests("GyreCutTests", ["GyreBase", "GyreCausality", "GyreCut", "GyreMessages", "GyreStorage", nioCore]),
-        tests("GyreTablesTests", ["GyreBase", "GyreTables", nioCore]),
+        tests(
+            "GyreBackupCutTests",
+            ["GyreBase", "GyreCausality", "GyreBackupCut", "GyreMessages", "GyreStorage", nioCore]),
+        tests("GyreImportExportTests", ["GyreBase", "GyreImportExport", nioCore]),
         tests("GyreTracingTests", ["GyreBase", "GyreTracing", tracing]),
         tests("GyreSecurityTests", ["GyreBase", "GyreMessages", "GyreSecurity", "GyreSystem", "TestSize", nioCore]),
         tests("GyreSystemTests", ["GyreBase", "GyreSystem"]),

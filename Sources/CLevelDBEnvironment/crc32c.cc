@@ -2,7 +2,7 @@
 
 #include <array>
 
-#include "include/clevellog.h"
+#include "include/environment.h"
 
 #if defined(__aarch64__)
 #include <arm_acle.h>

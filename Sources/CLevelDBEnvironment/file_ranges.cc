@@ -3,7 +3,7 @@
 #include <linux/magic.h>
 #include <sys/vfs.h>
 
-#include "include/clevellog.h"
+#include "include/environment.h"
 
 int gyre_punch_hole(int descriptor, uint64_t offset, uint64_t count) {
     return fallocate(

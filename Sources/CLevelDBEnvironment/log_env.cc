@@ -1,4 +1,4 @@
-#include "include/clevellog.h"
+#include "include/environment.h"
 
 #include <leveldb/c.h>
 #include <leveldb/db.h>

@@ -4,7 +4,7 @@
 #include <algorithm>
 
 #include "files.h"
-#include "include/clevellog.h"
+#include "include/environment.h"
 
 namespace gyre {
 

@@ -1,6 +1,6 @@
 import FoundationEssentials
+import GyreAdmin
 import GyreClient
-import GyreInquiries
 package import GyreS3
 
 /// A destination as the command line gives it: the path of a directory, or `s3://BUCKET/PREFIX`.

@@ -1,6 +1,6 @@
+import GyreAdmin
 import GyreBase
 package import GyreClient
-import GyreInquiries
 import GyreMembership
 import GyreReports
 import Synchronization

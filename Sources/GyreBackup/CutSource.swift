@@ -1,6 +1,6 @@
+import GyreBackupCut
 import GyreBase
 import GyreClient
-import GyreCut
 import GyreMembership
 import GyreMessages
 import Synchronization
@@ -109,8 +109,8 @@ final class CutSource: BackupSource {
         }
     }
 
-    private static func showsCorruptKeys(_ counter: StatusReport.Counter) -> Bool {
-        counter.name == StatusReport.corruptKeys && counter.value > 0
+    private static func showsCorruptKeys(_ counter: NodeStatus.Counter) -> Bool {
+        counter.name == NodeStatus.corruptKeys && counter.value > 0
     }
 
     private static var invalidReport: BackupError { BackupError("a node sent an invalid description of a cut") }

@@ -1,4 +1,4 @@
-import GyreInquiries
+import GyreAdmin
 
 /// The nodes' responses to one request for the lease on a destination.
 struct LeaseVotes: Sendable {

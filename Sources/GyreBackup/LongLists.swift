@@ -1,7 +1,7 @@
 import GyreBase
 import GyreCausality
 import GyreClient
-import GyreData
+import GyreExecutor
 import GyreMerkle
 import GyreMessages
 import GyreReports

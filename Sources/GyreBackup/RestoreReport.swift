@@ -1,7 +1,7 @@
 package import GyreBase
 import GyreCausality
 import GyreClient
-import GyreData
+import GyreExecutor
 import GyreReports
 package import NIOCore
 

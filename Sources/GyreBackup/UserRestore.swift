@@ -1,5 +1,5 @@
+import GyreAdmin
 import GyreClient
-import GyreInquiries
 package import GyreMessages
 
 /// The effect of a restore on the users and the authentication mode.

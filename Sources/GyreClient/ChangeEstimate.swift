@@ -29,7 +29,7 @@ package struct ChangeEstimate: Sendable {
             Double(status.reports.first?.members.first { $0.record.node == node }?.ownedSlots ?? 0)
         }
         let owned = status.reports.reduce(0) { $0 + slots($1.me) }
-        func average(_ figure: (StatusReport) -> UInt64) -> Double {
+        func average(_ figure: (NodeStatus) -> UInt64) -> Double {
             owned == 0 ? 0 : status.reports.reduce(0) { $0 + Double(figure($1)) } / owned
         }
         let (keys, bytes) = (average(\.keys), average(\.diskBytes))

@@ -44,11 +44,11 @@ package struct ClusterRings: Sendable {
 
     /// The risk of giving up the data of `gone`. A client may reach both sides of a network partition, so the majority
     /// is judged by the single node that sent `report`.
-    func risk(ofRemoving gone: [NodeID], seenBy report: StatusReport) -> RemovalRisk {
-        let writes = Int(clamping: report.counter(StatusReport.smallestWrites) ?? 1)
+    func risk(ofRemoving gone: [NodeID], seenBy report: NodeStatus) -> RemovalRisk {
+        let writes = Int(clamping: report.counter(NodeStatus.smallestWrites) ?? 1)
         return RemovalRisk(of: gone, self.holders, writes: writes) { node in
             report.members.map(\.record).contains { $0.node == node && $0.liveness != .dead && $0.state != .removed }
-                && report.counter(StatusReport.unreachablePrefix + node.description) == nil
+                && report.counter(NodeStatus.unreachablePrefix + node.description) == nil
         }
     }
 

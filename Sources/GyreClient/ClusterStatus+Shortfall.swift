@@ -6,7 +6,7 @@ import GyreRing
 extension ClusterStatus {
     /// What a member may lack, by its own report and by those of the nodes that have writes for it.
     package func shortfall(of node: NodeID) -> Shortfall {
-        let names = [StatusReport.backlogPrefix, StatusReport.missedPartitions].map { $0 + node.description }
+        let names = [NodeStatus.backlogPrefix, NodeStatus.missedPartitions].map { $0 + node.description }
         let isOwed = self.reports.contains { report in names.contains { report.counter($0) != nil } }
         return (self.report(of: node)?.shortfall ?? []).union(isOwed ? .catchingUp : [])
     }

@@ -18,17 +18,17 @@ package struct ClusterStatus: Hashable, Sendable {
     }
 
     /// The reports of the members that answered, sorted by node. There is at least one.
-    package let reports: [StatusReport]
+    package let reports: [NodeStatus]
     /// Why each of the other members did not answer.
     package let silences: [NodeID: Silence]
 
-    package init(reports: [StatusReport], silences: [NodeID: Silence] = [:]) {
+    package init(reports: [NodeStatus], silences: [NodeID: Silence] = [:]) {
         self.reports = reports
         self.silences = silences
     }
 
     /// The report that `node` sent; nil if it did not answer.
-    package func report(of node: NodeID) -> StatusReport? { self.reports.first { $0.me == node } }
+    package func report(of node: NodeID) -> NodeStatus? { self.reports.first { $0.me == node } }
 
     /// All members that appear in any report, sorted by node. The records of each member are merged across reports.
     package var members: [MemberRecord] {
@@ -45,7 +45,7 @@ package struct ClusterStatus: Hashable, Sendable {
     /// Whether any member reports a ring change in progress.
     package var isRingChanging: Bool {
         self.reports.contains { report in
-            report.counters.contains { $0.name == StatusReport.ringChanging && $0.value > 0 }
+            report.counters.contains { $0.name == NodeStatus.ringChanging && $0.value > 0 }
         }
     }
 }

@@ -10,7 +10,7 @@ import NIOCore
 /// not `Sendable`, and is confined to that loop.
 package final class ClusterView {
     /// The newest report; nil until the first.
-    package private(set) var report: StatusReport?
+    package private(set) var report: NodeStatus?
     /// The ring, computed locally from the members in the same way as on the nodes; nil until a report provides enough
     /// data.
     package private(set) var ring: Ring?
@@ -46,7 +46,7 @@ package final class ClusterView {
 
     /// Updates the view from `report`, unless it comes from another cluster. The ring is recomputed only if its inputs
     /// have changed.
-    package func learn(_ report: StatusReport) {
+    package func learn(_ report: NodeStatus) {
         guard self.cluster.learn(report) else { return }
         self.report = report
         if let time = report.clusterTime { self.reportedTime = (time, .now()) }

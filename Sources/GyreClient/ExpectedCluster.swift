@@ -42,7 +42,7 @@ package struct ExpectedCluster: Sendable {
     }
 
     /// Records the cluster ID and the members from `report`. Returns false if the reporting node is not accepted.
-    package mutating func learn(_ report: StatusReport) -> Bool {
+    package mutating func learn(_ report: NodeStatus) -> Bool {
         guard self.admit(report.me, clusterID: report.clusterID) == nil else { return false }
         let records = report.members.map(\.record).filter { $0.state != .removed }
         // A node that still waits for its seeds does not know who the members are.

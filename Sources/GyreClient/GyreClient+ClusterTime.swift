@@ -26,7 +26,7 @@ extension GyreClient {
     }
 }
 
-extension StatusReport {
+extension NodeStatus {
     /// The cluster's time when the report was made.
     var clusterTime: WallTime? {
         self.counters.first { $0.name == Self.clusterClock }.map { WallTime(milliseconds: $0.value) }

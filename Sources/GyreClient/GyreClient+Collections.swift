@@ -1,6 +1,6 @@
 package import GyreBase
 import GyreCausality
-import GyreData
+import GyreExecutor
 import GyreMessages
 import NIOCore
 

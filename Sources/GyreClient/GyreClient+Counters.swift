@@ -1,6 +1,6 @@
 package import GyreBase
 import GyreCausality
-package import GyreData
+package import GyreExecutor
 import GyreMessages
 
 /// Operations on counters. Clients can increment a counter concurrently, even during a network partition. Each

@@ -1,6 +1,6 @@
 package import GyreBase
 package import GyreCausality
-package import GyreData
+package import GyreExecutor
 package import GyreMessages
 import NIOCore
 

@@ -14,7 +14,7 @@ extension GyreClient {
     }
 
     /// Fetches a status report from any node, and updates this client's view of the cluster with it.
-    package func freshReport(until deadline: NIODeadline) async throws(GyreError) -> StatusReport {
+    package func freshReport(until deadline: NIODeadline) async throws(GyreError) -> NodeStatus {
         guard case .status(let report) = try await self.call(.admin(.status), until: deadline) else {
             throw Self.unexpectedResponse
         }
@@ -37,7 +37,7 @@ extension GyreClient {
     }
 
     /// The report of the node at the first address that this client was given; nil if it does not answer.
-    package func seedReport(timeout: Duration) async -> StatusReport? {
+    package func seedReport(timeout: Duration) async -> NodeStatus? {
         let span = timeout.span
         return await withCheckedContinuation { continuation in
             self.onLoop { client in

@@ -89,7 +89,7 @@ extension GyreClient {
 
     /// Checks all removals in advance, and throws if a node would refuse one of them after applying the others.
     private func check(
-        together removals: [Removal], _ risk: RemovalRisk, _ report: StatusReport
+        together removals: [Removal], _ risk: RemovalRisk, _ report: NodeStatus
     ) async throws(GyreError) {
         if let running = removals.first(where: { $0.record.liveness != .dead }) {
             let isAlive = running.record.liveness == .alive
@@ -114,7 +114,7 @@ extension GyreClient {
     }
 }
 
-extension StatusReport {
+extension NodeStatus {
     /// The running owner with the lowest ID that is not among `nodes`, or else any other running member.
     ///
     /// All clients choose the same node, so its checks see concurrent removals in order. A node cannot remove itself,

@@ -88,7 +88,7 @@ extension GyreClient {
         return try Self.progress(response, of: id, members: members)
     }
 
-    private static func request(_ options: RepairOptions, _ report: StatusReport) throws(GyreError) -> RepairRequest {
+    private static func request(_ options: RepairOptions, _ report: NodeStatus) throws(GyreError) -> RepairRequest {
         var request = RepairRequest(id: UInt64.random(in: 1...(.max)), isDry: options.isDry)
         if let partition = options.partition {
             guard let exact = UInt32(exactly: partition), exact < report.partitionCount else {

@@ -1,6 +1,6 @@
+import GyreAdmin
 import GyreBase
 import GyreCausality
-import GyreInquiries
 import GyreMessages
 import Logging
 import NIOCore
@@ -184,11 +184,11 @@ private struct UpdateAttempt: Sendable {
 extension GyreClient {
     /// Whether the cluster is linked to another region. The query is skipped if the cluster has no region name.
     fileprivate func isLinkedToRegions(timeout: Duration?) async throws(GyreError) -> Bool {
-        var report: StatusReport? = await withCheckedContinuation { continuation in
+        var report: NodeStatus? = await withCheckedContinuation { continuation in
             self.onLoop { continuation.resume(returning: $0?.view.report) }
         }
         if report == nil { report = try await self.freshReport(until: .now() + self.amount(timeout)) }
-        guard let report, report.counters.contains(where: { $0.name == StatusReport.hasRegion }) else { return false }
+        guard let report, report.counters.contains(where: { $0.name == NodeStatus.hasRegion }) else { return false }
         let request = try GyreError.on { () throws(Failure) in try RegionsQuestion().request }
         let response = try await self.call(.admin(request), timeout: timeout)
         let answer = try GyreError.on { () throws(Failure) in try RegionsQuestion.answer(in: response) }

@@ -1,6 +1,6 @@
 package import GyreBase
 import GyreCausality
-import GyreData
+import GyreExecutor
 import GyreMembership
 package import GyreMessages
 public import Logging

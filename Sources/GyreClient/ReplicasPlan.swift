@@ -94,7 +94,7 @@ extension ReplicasPlan {
             status.reports.map { RingOptions.quorumSize(setting: $0.setting(name), replicas: count) }.min() ?? 1
         }
         let after = Numbers(
-            replicas: count, reads: size(StatusReport.readsSetting), writes: size(StatusReport.writesSetting))
+            replicas: count, reads: size(NodeStatus.readsSetting), writes: size(NodeStatus.writesSetting))
         let base = rings.base
         let next = try Ring(members: base.members, options: RingOptions(partitionCount: partitions, replicas: count))
         var gained: [NodeID: Int] = [:]

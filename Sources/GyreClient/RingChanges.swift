@@ -271,7 +271,7 @@ extension GyreClient {
 /// Computes a plan from the status reports of the nodes.
 private struct RingPlanner {
     let rings: ClusterRings
-    let report: StatusReport
+    let report: NodeStatus
     let changed: [(action: RingAction, record: MemberRecord)]
 
     private var status: ClusterStatus { self.rings.status }

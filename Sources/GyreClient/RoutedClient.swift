@@ -130,7 +130,7 @@ package final class RoutedClient {
 
     /// Asks one node for its report, without routing or retries.
     package func askStatus(
-        of node: NodeID, timeout: TimeSpan, completion: @escaping (Result<StatusReport, ClusterStatus.Silence>) -> Void
+        of node: NodeID, timeout: TimeSpan, completion: @escaping (Result<NodeStatus, ClusterStatus.Silence>) -> Void
     ) {
         if self.view.generation != self.generation { self.adoptView() }
         guard let line = self.linesByNode[node] else {
@@ -144,7 +144,7 @@ package final class RoutedClient {
     }
 
     /// Asks the node at the first seed address for its report.
-    func askSeedStatus(timeout: TimeSpan, completion: @escaping (StatusReport?) -> Void) {
+    func askSeedStatus(timeout: TimeSpan, completion: @escaping (NodeStatus?) -> Void) {
         guard let line = self.seeds.first.flatMap({ self.lines[$0] }) else { return completion(nil) }
         self.askStatus(line, timeout: timeout) { completion(try? $0.get()) }
     }
@@ -409,7 +409,7 @@ package final class RoutedClient {
     }
 
     private func askStatus(
-        _ line: NodeLine, timeout: TimeSpan, completion: @escaping (Result<StatusReport, ClusterStatus.Silence>) -> Void
+        _ line: NodeLine, timeout: TimeSpan, completion: @escaping (Result<NodeStatus, ClusterStatus.Silence>) -> Void
     ) {
         let connection = line.connection()
         connection.send(.admin(.status), timeout: timeout) { result in

@@ -1,6 +1,6 @@
 package import GyreBase
 package import GyreCausality
-import GyreData
+import GyreExecutor
 import GyreMessages
 
 extension GetResult {

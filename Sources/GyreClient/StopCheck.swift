@@ -43,7 +43,7 @@ package struct StopCheck: Sendable {
         let hasUnsavedFile = rings.status.shortfall(of: node).contains(.unsavedFile)
         for ring in [rings.base, rings.next].compactMap({ $0 }) where ring.members.contains(where: { $0.node == node })
         {
-            let quorums = [StatusReport.readsSetting, StatusReport.writesSetting].flatMap {
+            let quorums = [NodeStatus.readsSetting, NodeStatus.writesSetting].flatMap {
                 rings.quorums($0, in: ring)
             }
             let wanted = max(quorums.max() ?? 0, ring.options.replicas / 2 + 1)
@@ -112,7 +112,7 @@ package struct StopCheck: Sendable {
     }
 }
 
-extension StatusReport {
+extension NodeStatus {
     fileprivate var isStopping: Bool { self.counter(Self.stopping) != nil }
 
     fileprivate func reaches(_ node: NodeID) -> Bool {

@@ -17,7 +17,7 @@ public struct MemberView: Hashable, Sendable {
 }
 
 /// The response to `status`: the state of the cluster as one node sees it.
-public struct StatusReport: Hashable, Sendable {
+public struct NodeStatus: Hashable, Sendable {
     /// The answering node.
     public var me: NodeID
     /// The cluster's name.
@@ -204,7 +204,7 @@ public enum ClientResponse: Hashable, Sendable {
     /// The key has no live value. The context covers the deleted versions.
     case notFound(context: VersionVector)
     /// The answer to `status`.
-    indirect case status(StatusReport)
+    indirect case status(NodeStatus)
     /// The answer to `locate`.
     indirect case location(LocationReport)
     /// The answer to `explain`.

@@ -1,6 +1,6 @@
 public import NIOCore
 
-/// A question to the server process that hosts a node. Its body is opaque here, and is defined in `GyreInquiries`.
+/// A question to the server process that hosts a node. Its body is opaque here, and is defined in `GyreAdmin`.
 public struct Inquiry: Hashable, Sendable {
     /// The subject of an inquiry. On the wire; never renumber. It is not an enum, so that an unknown, newer topic can
     /// still be answered.

@@ -82,7 +82,7 @@ public struct RingReport: Hashable, Sendable {
     }
 }
 
-extension StatusReport {
+extension NodeStatus {
     /// The counter that holds the N with which the answering node was started. It is present only if N was set
     /// explicitly.
     public static let replicasSetting = "setting_replicas"

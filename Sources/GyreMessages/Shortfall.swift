@@ -24,24 +24,24 @@ public struct Shortfall: OptionSet, Hashable, Sendable {
     public init(rawValue: UInt8) { self.rawValue = rawValue }
 
     /// What a node's own status counters say about it.
-    public init(_ counters: [StatusReport.Counter]) {
+    public init(_ counters: [NodeStatus.Counter]) {
         self = []
         for counter in counters where counter.value > 0 {
             switch counter.name {
-            case StatusReport.storeDamaged: self.insert(.damagedFile)
-            case StatusReport.storeVerifying: self.insert(.verifying)
-            case StatusReport.gapLeaves, StatusReport.corruptKeys: self.insert(.lostRecords)
-            case StatusReport.storeOutdated: self.insert(.outdated)
-            case StatusReport.rebuildingDisk: self.insert(.rebuilding)
-            case StatusReport.catchingUp: self.insert(.catchingUp)
-            case StatusReport.unsavedFile: self.insert(.unsavedFile)
+            case NodeStatus.storeDamaged: self.insert(.damagedFile)
+            case NodeStatus.storeVerifying: self.insert(.verifying)
+            case NodeStatus.gapLeaves, NodeStatus.corruptKeys: self.insert(.lostRecords)
+            case NodeStatus.storeOutdated: self.insert(.outdated)
+            case NodeStatus.rebuildingDisk: self.insert(.rebuilding)
+            case NodeStatus.catchingUp: self.insert(.catchingUp)
+            case NodeStatus.unsavedFile: self.insert(.unsavedFile)
             default: break
             }
         }
     }
 }
 
-extension StatusReport {
+extension NodeStatus {
     /// The counter that is 1 while the node rebuilds a lost disk.
     public static let rebuildingDisk = "rebuilding_disk"
     /// The counter that is 1 while the node knows that other nodes have writes for it.

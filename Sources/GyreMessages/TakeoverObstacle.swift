@@ -29,7 +29,7 @@ public enum TakeoverObstacle: UInt64, Hashable, Sendable {
     public static let delayCounter = "takeover_delay_milliseconds"
 
     /// The obstacle that a node reports; nil if it is not waiting beside a dead owner.
-    public init?(_ report: StatusReport) {
+    public init?(_ report: NodeStatus) {
         guard let counter = report.counters.first(where: { $0.name == Self.counter }) else { return nil }
         self.init(rawValue: counter.value)
     }

@@ -28,7 +28,7 @@ public struct TransferPace: Hashable, Sendable {
     }
 
     /// Reads the rates from `report`, using the defaults for missing ones. Every rate is at least 1.
-    public init(_ report: StatusReport? = nil) {
+    public init(_ report: NodeStatus? = nil) {
         for (name, path) in Self.fields {
             if let counter = report?.counters.first(where: { $0.name == name }) {
                 self[keyPath: path] = max(1, counter.value)
@@ -37,9 +37,9 @@ public struct TransferPace: Hashable, Sendable {
     }
 
     /// The rates as counters of a status report.
-    public var counters: [StatusReport.Counter] {
-        Self.fields.map { StatusReport.Counter(name: $0.name, value: self[keyPath: $0.path]) }
-            + [StatusReport.Counter(name: Self.perNodeCounter, value: 1)]
+    public var counters: [NodeStatus.Counter] {
+        Self.fields.map { NodeStatus.Counter(name: $0.name, value: self[keyPath: $0.path]) }
+            + [NodeStatus.Counter(name: Self.perNodeCounter, value: 1)]
     }
 
     /// Keys per second for a node that gains `share` (0 to 1) of all moving partitions.

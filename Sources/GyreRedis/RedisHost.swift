@@ -1,5 +1,5 @@
 public import GyreBase
-public import GyreData
+public import GyreExecutor
 public import GyreMessages
 public import NIOCore
 

@@ -1,6 +1,6 @@
 public import GyreBase
 import GyreCausality
-public import GyreData
+public import GyreExecutor
 public import GyreMessages
 public import NIOCore
 

@@ -1,4 +1,4 @@
-package import GyreInquiries
+package import GyreAdmin
 
 /// The age and result of the backups to each destination, based on the newest records of any node.
 package struct BackupSummary: Sendable {

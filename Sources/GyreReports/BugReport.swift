@@ -1,7 +1,7 @@
 import FoundationEssentials
+package import GyreAdmin
 import GyreBase
 package import GyreClient
-package import GyreInquiries
 import GyreMessages
 import GyreSystem
 

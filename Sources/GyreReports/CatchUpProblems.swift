@@ -5,8 +5,8 @@ import GyreMessages
 extension StatusSummary {
     /// The number of anti-entropy exchanges that the responding nodes still have to run with `node` because it missed
     /// writes.
-    static func catchUpComparisons(of node: NodeID, in reports: [StatusReport]) -> UInt64 {
-        let name = StatusReport.missedPartitions + node.description
+    static func catchUpComparisons(of node: NodeID, in reports: [NodeStatus]) -> UInt64 {
+        let name = NodeStatus.missedPartitions + node.description
         return reports.flatMap(\.counters).filter { $0.name == name }.reduce(0) { $0 &+ $1.value }
     }
 

@@ -1,5 +1,5 @@
+package import GyreAdmin
 package import GyreClient
-package import GyreInquiries
 
 /// The client connections of a cluster's nodes, for all protocols.
 package struct ClientsSummary: Sendable {

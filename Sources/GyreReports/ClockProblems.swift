@@ -11,7 +11,7 @@ extension StatusSummary {
         rows.compactMap { row in
             // Skip a node that sees no majority of agreeing clocks, because it cannot tell whether its own is wrong.
             guard let report = row.report, row.clockDisputeMilliseconds == 0 else { return nil }
-            for (counter, word) in [(StatusReport.clockAhead, "ahead of"), (StatusReport.clockBehind, "behind")] {
+            for (counter, word) in [(NodeStatus.clockAhead, "ahead of"), (NodeStatus.clockBehind, "behind")] {
                 let off = report.counters.first { $0.name == counter }?.value ?? 0
                 guard off > Self.clockDifferenceMax else { continue }
                 let seconds = Double(off / 100) / 10
@@ -38,6 +38,6 @@ extension StatusSummary {
 extension StatusSummary.Row {
     /// The spread between the clocks that the node sees, if it refuses requests because they disagree. Otherwise 0.
     fileprivate var clockDisputeMilliseconds: UInt64 {
-        self.report?.counters.first { $0.name == StatusReport.clockDispute }?.value ?? 0
+        self.report?.counters.first { $0.name == NodeStatus.clockDispute }?.value ?? 0
     }
 }

@@ -1,5 +1,5 @@
+import GyreAdmin
 import GyreCausality
-import GyreInquiries
 import GyreMessages
 
 extension StatusSummary {
@@ -17,7 +17,7 @@ extension StatusSummary {
     }
 
     /// Returns warnings about large collections that are read-only.
-    static func readOnlyCollections(_ reports: [StatusReport]) -> [String] {
+    static func readOnlyCollections(_ reports: [NodeStatus]) -> [String] {
         LargeCollectionState.allCases.filter { $0.isReported(in: reports) }.compactMap(\.problem)
     }
 }

@@ -34,7 +34,7 @@ struct DeletionSummary {
     /// Returns a suffix such as ` (down for 3h)` that says how long the node has been considered dead, or an empty
     /// string.
     private static func absence(of row: StatusSummary.Row, _ rows: [StatusSummary.Row]) -> String {
-        let counter = StatusReport.deadMilliseconds + row.record.node.description
+        let counter = NodeStatus.deadMilliseconds + row.record.node.description
         let spans = rows.compactMap { $0.report?.counters.first { $0.name == counter }?.value }
         guard let longest = spans.max(), row.isLost else { return "" }
         for (unit, size) in [("d", UInt64(86_400_000)), ("h", 3_600_000), ("m", 60_000)] where longest >= 2 * size {

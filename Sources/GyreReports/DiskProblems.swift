@@ -1,5 +1,5 @@
+package import GyreAdmin
 package import GyreBase
-package import GyreInquiries
 import GyreMembership
 import GyreMessages
 
@@ -20,7 +20,7 @@ extension StatusSummary {
                 let advice = report.map { $0.obstacle ?? "the node is restarting to repair it" } ?? "see the node's log"
                 problems.append("a file in the store of \(name) is corrupt: \(advice)")
             }
-            if row.report?.counter(StatusReport.healingBlocked) != nil {
+            if row.report?.counter(NodeStatus.healingBlocked) != nil {
                 let lost = report?.lossText(naming: DamageReport.namedMax) ?? "some keys"
                 if let obstacle = Self.obstacleToHealing(rows) {
                     problems.append("\(name) has lost \(lost), and cannot recover the data while \(obstacle)")

@@ -1,4 +1,4 @@
-import GyreInquiries
+import GyreAdmin
 import GyreMembership
 
 extension StatusSummary {

@@ -1,4 +1,4 @@
-package import GyreInquiries
+package import GyreAdmin
 
 /// The most requested keys of the last few seconds, across all nodes.
 package struct HotKeys: Sendable {

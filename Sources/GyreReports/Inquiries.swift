@@ -1,6 +1,6 @@
+package import GyreAdmin
 import GyreBase
 package import GyreClient
-package import GyreInquiries
 package import GyreMembership
 import GyreMessages
 import NIOCore

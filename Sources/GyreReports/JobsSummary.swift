@@ -1,5 +1,5 @@
+package import GyreAdmin
 package import GyreClient
-package import GyreInquiries
 import GyreMessages
 
 /// The background jobs that are running in a cluster, and its last backup.

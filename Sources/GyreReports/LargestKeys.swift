@@ -1,7 +1,7 @@
+package import GyreAdmin
 import GyreBase
 import GyreCausality
 package import GyreClient
-package import GyreInquiries
 import GyreMembership
 import NIOCore
 

@@ -1,5 +1,5 @@
+import GyreAdmin
 package import GyreClient
-import GyreInquiries
 import GyreMembership
 package import GyreMessages
 

@@ -1,6 +1,6 @@
+import GyreAdmin
 import GyreBase
 package import GyreClient
-import GyreInquiries
 import GyreMembership
 import GyreMessages
 import NIOCore
@@ -35,7 +35,7 @@ extension GyreClient {
         }
         if progress.isOver, let status = try? await self.gatherStatus(timeout: .seconds(2), acceptsMissingFigures: true)
         {
-            details.damagedNodes = status.members(with: StatusReport.healingBlocked).map(\.name).sorted()
+            details.damagedNodes = status.members(with: NodeStatus.healingBlocked).map(\.name).sorted()
         }
         return details
     }

@@ -2,7 +2,7 @@ package import GyreBase
 import GyreMembership
 package import GyreMessages
 
-extension StatusReport {
+extension NodeStatus {
     /// The members that own a part of the ring, sorted by name.
     package var ringOwners: [MemberView] {
         self.members.filter { $0.ownedSlots > 0 }.sorted { $0.record.name < $1.record.name }
@@ -37,19 +37,19 @@ extension StatusReport {
 
 extension LocationReport {
     /// The owners with the names that `report` knows for them, in preference order.
-    package func namedOwners(_ report: StatusReport) -> [(name: String, node: NodeID)] {
+    package func namedOwners(_ report: NodeStatus) -> [(name: String, node: NodeID)] {
         self.owners.map { node in
             (name: report.members.first { $0.record.node == node }?.record.name ?? "?", node: node)
         }
     }
 
     /// The document of `gyre ring KEY --json`.
-    package func json(bucket: String, key: String, _ report: StatusReport) -> JSONText {
+    package func json(bucket: String, key: String, _ report: NodeStatus) -> JSONText {
         self.json(bucket: bucket, key: ("key", .text(key)), report)
     }
 
     /// Takes the key as a JSON field, so that it can be binary.
-    package func json(bucket: String, key: (String, JSONText), _ report: StatusReport) -> JSONText {
+    package func json(bucket: String, key: (String, JSONText), _ report: NodeStatus) -> JSONText {
         let list = self.namedOwners(report).map { owner in
             JSONText.object([
                 ("name", .text(owner.name)), ("node", .text(owner.node.description)), ("role", .text("primary")),

@@ -12,12 +12,12 @@ extension StatusSummary {
         rows.flatMap { row -> [String] in
             let name = row.record.name
             var problems: [String] = []
-            if row.counter(StatusReport.certificateFailures) > 0 {
+            if row.counter(NodeStatus.certificateFailures) > 0 {
                 problems.append("the renewed certificate of \(name) cannot be used: see that node's log for the reason")
             }
-            let (end, now) = (row.counter(StatusReport.certificateEnd), row.counter(StatusReport.clusterClock))
+            let (end, now) = (row.counter(NodeStatus.certificateEnd), row.counter(NodeStatus.clusterClock))
             let (said, authorityEnd) = (
-                row.counter(StatusReport.certificateDue), row.counter(StatusReport.authorityEnd)
+                row.counter(NodeStatus.certificateDue), row.counter(NodeStatus.authorityEnd)
             )
             let due = said > 0 ? said : end - min(end, Self.certificateLeft)
             guard end > 0, now > 0, due < now else { return problems }
@@ -35,7 +35,7 @@ extension StatusSummary {
 
     /// Reports a user `default` that does not restrict anonymous clients, as it would in Redis.
     static func ignoredDefaultUser(_ rows: [Row]) -> [String] {
-        guard rows.contains(where: { $0.counter(StatusReport.defaultUserIgnored) > 0 }) else { return [] }
+        guard rows.contains(where: { $0.counter(NodeStatus.defaultUserIgnored) > 0 }) else { return [] }
         return [
             "the user 'default' protects nothing, because authentication is off: run 'gyre auth on', or "
                 + "'gyre user remove default'"
@@ -56,7 +56,7 @@ extension StatusSummary {
     /// deliberately run this way behind a firewall.
     static func openness(_ rows: [Row]) -> String? {
         func names(_ bit: UInt64) -> String {
-            rows.filter { $0.counter(StatusReport.openToOthers) & bit != 0 }.map(\.record.name).joined(separator: ", ")
+            rows.filter { $0.counter(NodeStatus.openToOthers) & bit != 0 }.map(\.record.name).joined(separator: ", ")
         }
         let (plain, open) = (names(1), names(2))
         let unfenced = rows.filter { $0.counter("scripts_without_seccomp") > 0 }.map(\.record.name).joined(

@@ -1,6 +1,6 @@
+package import GyreAdmin
 import GyreBase
 package import GyreClient
-package import GyreInquiries
 import GyreMembership
 
 /// The current settings of each node, as `gyre settings` and the status page show them.

@@ -1,6 +1,6 @@
+package import GyreAdmin
 package import GyreBase
 package import GyreClient
-package import GyreInquiries
 package import GyreMembership
 package import GyreMessages
 
@@ -16,7 +16,7 @@ package struct StatusSummary: Sendable {
         /// Its fraction of all stored replicas, 0 to 1.
         package let share: Double
         /// The member's own report, or nil if it did not respond.
-        package let report: StatusReport?
+        package let report: NodeStatus?
         /// The hints that the responding nodes store for this member.
         package let backlog: Backlog
         /// The number of anti-entropy exchanges still needed to deliver the writes that the member missed and that no
@@ -57,7 +57,7 @@ package struct StatusSummary: Sendable {
         /// The lag at which waiting hints are reported as a problem.
         static let lagSecondsTolerated: UInt64 = 60
 
-        init(of target: NodeID, in reports: [StatusReport]) {
+        init(of target: NodeID, in reports: [NodeStatus]) {
             for kept in reports.flatMap(\.hints) where kept.target == target {
                 self.count &+= kept.count
                 self.bytes &+= kept.bytes
@@ -78,7 +78,7 @@ package struct StatusSummary: Sendable {
     /// The cluster ID; nil while no node that answered has one.
     package let clusterID: ClusterID?
     /// The first report, used for values that are the same on all nodes. Nil if no node responded.
-    private let first: StatusReport?
+    private let first: NodeStatus?
     private let agreesOnRing: Bool
     private let deletion: DeletionSummary
     private let rebuild: RebuildSummary
@@ -185,7 +185,7 @@ package struct StatusSummary: Sendable {
         }
         for row in rows {
             guard
-                row.report?.counters.contains(where: { $0.name == StatusReport.identityInUse && $0.value > 0 }) ?? false
+                row.report?.counters.contains(where: { $0.name == NodeStatus.identityInUse && $0.value > 0 }) ?? false
             else { continue }
             problems.append("another process is using the identity of \(row.record.name): stop that process")
         }
@@ -206,7 +206,7 @@ package struct StatusSummary: Sendable {
     }
 
     /// Reports hints whose target is not up, or that have waited too long. `nodesCatchingUp` reports the other backlogs.
-    private static func waitingHints(_ rows: [Row], _ reports: [StatusReport]) -> [String] {
+    private static func waitingHints(_ rows: [Row], _ reports: [NodeStatus]) -> [String] {
         var targets = rows.map { row in
             (
                 name: row.record.name, backlog: row.backlog,

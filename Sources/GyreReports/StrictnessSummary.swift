@@ -56,7 +56,7 @@ package struct StrictnessSummary: Sendable {
             + "\(countText(Int(clamping: count), "Redis database")). To see them, run 'gyre bucket list'."
     }
 
-    private static func settingNote(_ reports: [StatusReport]) -> String? {
+    private static func settingNote(_ reports: [NodeStatus]) -> String? {
         let figures = reports.compactMap(StrictnessFigures.init)
         if figures.contains(where: { !$0.isRedisStrict && $0.inForce.databases &+ $0.waiting.databases == 0 }) {
             return "strict-redis is off, so the Redis databases are in available mode: while nodes are down or "

@@ -1,5 +1,5 @@
+import GyreAdmin
 package import GyreClient
-import GyreInquiries
 
 /// The most requested and the largest keys of a cluster.
 package struct TopSummary: Sendable {

@@ -10,8 +10,8 @@ extension StatusSummary {
         let members = MemberProblems(rows, replicas: 0)
         let removable = Set(rows.filter(\.mayBeRemoved).map { members.argument(for: $0.record) })
         for counter in rows.compactMap(\.report).flatMap(\.counters)
-        where counter.name.hasPrefix(StatusReport.transactionWaits) {
-            let parts = counter.name.dropFirst(StatusReport.transactionWaits.count).split(separator: "_")
+        where counter.name.hasPrefix(NodeStatus.transactionWaits) {
+            let parts = counter.name.dropFirst(NodeStatus.transactionWaits.count).split(separator: "_")
             guard parts.count == 2 else { continue }
             let (id, node) = (String(parts[0]), String(parts[1]))
             let row = rows.first { $0.record.node.description == node }

@@ -9,11 +9,11 @@ package struct Transfer: Sendable {
     /// The estimated time left at that pace. Nil if there is nothing to fetch, or no partition has arrived in that time.
     package let estimateSeconds: UInt64?
 
-    package init(_ report: StatusReport) {
+    package init(_ report: NodeStatus) {
         func figure(_ name: String) -> UInt64 { report.counter(name) ?? 0 }
         let missing = figure("transfer_partitions_missing")
         self.partitionsLeft = missing + figure("transfer_partitions_foreign")
-        self.bytesPerSecond = figure(StatusReport.transferRate)
-        self.estimateSeconds = report.counter(StatusReport.transferSecondsLeft)
+        self.bytesPerSecond = figure(NodeStatus.transferRate)
+        self.estimateSeconds = report.counter(NodeStatus.transferSecondsLeft)
     }
 }

@@ -1,6 +1,6 @@
+import GyreAdmin
 import GyreBase
 import GyreCausality
-import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreNode

@@ -1,5 +1,5 @@
+import GyreAdmin
 import GyreBase
-import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreNode
@@ -7,35 +7,35 @@ import GyreNode
 /// The shell's part of the status report.
 extension NodeShell {
     /// Adds the shell's counters to the node's status report. A relayed report already has those of its own node.
-    func completed(_ report: StatusReport) -> StatusReport {
+    func completed(_ report: NodeStatus) -> NodeStatus {
         guard report.me == self.identity.node else { return report }
         var report = report
         report.counters.append(contentsOf: self.counters.named)
-        report.counters.append(StatusReport.Counter(name: "connections", value: UInt64(self.connections.count)))
-        report.counters.append(StatusReport.Counter(name: LinksQuestion.counter, value: UInt64(self.linkFaults.count)))
+        report.counters.append(NodeStatus.Counter(name: "connections", value: UInt64(self.connections.count)))
+        report.counters.append(NodeStatus.Counter(name: LinksQuestion.counter, value: UInt64(self.linkFaults.count)))
         if !self.node.regionName.isEmpty {
-            report.counters.append(StatusReport.Counter(name: RegionsQuestion.counter, value: 1))
+            report.counters.append(NodeStatus.Counter(name: RegionsQuestion.counter, value: 1))
         }
         if let id = self.node.clusterID {
-            report.counters.append(StatusReport.Counter(name: "\(StatusReport.clusterIDPrefix)\(id)", value: 1))
+            report.counters.append(NodeStatus.Counter(name: "\(NodeStatus.clusterIDPrefix)\(id)", value: 1))
         }
         if self.backupNote?.monitor.ledger.isEmpty == false {
-            report.counters.append(StatusReport.Counter(name: BackupsQuestion.counter, value: 1))
+            report.counters.append(NodeStatus.Counter(name: BackupsQuestion.counter, value: 1))
         }
         if self.foundingWait.isWaiting {
-            report.counters.append(StatusReport.Counter(name: FoundingQuestion.counter, value: 1))
+            report.counters.append(NodeStatus.Counter(name: FoundingQuestion.counter, value: 1))
         }
         if self.repair.hasUnsavedFile() {
-            report.counters.append(StatusReport.Counter(name: StatusReport.unsavedFile, value: 1))
+            report.counters.append(NodeStatus.Counter(name: NodeStatus.unsavedFile, value: 1))
         }
-        if self.isAboutToStop { report.counters.append(StatusReport.Counter(name: StatusReport.stopping, value: 1)) }
+        if self.isAboutToStop { report.counters.append(NodeStatus.Counter(name: NodeStatus.stopping, value: 1)) }
         let isRecent = self.twinAt.map { self.now.instant.since($0) < .seconds(60) } ?? false
-        report.counters.append(StatusReport.Counter(name: StatusReport.identityInUse, value: isRecent ? 1 : 0))
+        report.counters.append(NodeStatus.Counter(name: NodeStatus.identityInUse, value: isRecent ? 1 : 0))
         let since = self.presence.since(at: self.now.wall)
-        report.counters.append(StatusReport.Counter(name: Presence.counterName, value: since?.milliseconds ?? 0))
+        report.counters.append(NodeStatus.Counter(name: Presence.counterName, value: since?.milliseconds ?? 0))
         report.counters.append(
-            StatusReport.Counter(name: StatusReport.clusterClock, value: self.clusterTime.milliseconds))
-        report.counters.append(StatusReport.Counter(name: StatusReport.shedsClients, value: self.shedsClients ? 1 : 0))
+            NodeStatus.Counter(name: NodeStatus.clusterClock, value: self.clusterTime.milliseconds))
+        report.counters.append(NodeStatus.Counter(name: NodeStatus.shedsClients, value: self.shedsClients ? 1 : 0))
         report.counters += self.securityCounters + self.scriptCounters + self.usageCounters
         report.counters.sort { $0.name < $1.name }
         return report

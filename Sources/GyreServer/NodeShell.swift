@@ -1,6 +1,6 @@
+import GyreAdmin
 import GyreBase
-import GyreData
-import GyreInquiries
+import GyreExecutor
 import GyreMembership
 import GyreMessages
 import GyreNode

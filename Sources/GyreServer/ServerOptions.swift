@@ -1,5 +1,5 @@
+package import GyreAdmin
 package import GyreBase
-package import GyreInquiries
 package import GyreMembership
 package import GyreMessages
 package import GyreNode

@@ -22,7 +22,7 @@ import Testing
         }
         return ClusterStatus(
             reports: members.prefix(answers ? 4 : 3).map { member in
-                StatusReport(
+                NodeStatus(
                     me: member.record.node, cluster: "gyre", members: members, partitionCount: 1_024, replicas: 3,
                     ringEpoch: 1, ringHash: 7, keys: keys * 3 / 4, diskBytes: keys * 130,
                     counters: member.record.name == "n4" ? counters.map { .init(name: $0.key, value: $0.value) } : [])
@@ -34,7 +34,7 @@ import Testing
             (.leaving, 768, true, [:], "the change has not started yet"),
             (.removed, 768, false, [:], "the change has not started yet"),
             (.joining, 0, true, [:], "the change has not started yet"),
-            (.leaving, 0, true, [StatusReport.ringChanging: 1], "the ring is changing"),
+            (.leaving, 0, true, [NodeStatus.ringChanging: 1], "the ring is changing"),
             (.leaving, 0, true, ["transfer_partitions_foreign": 9], "9 partitions to hand over"),
             (.leaving, 0, false, [:], "waiting for a response from n4"),
             (.leaving, 0, true, [:], "data handed over; waiting for the other nodes to drop n4 from their ring"),

@@ -20,10 +20,10 @@ import Testing
             return MemberView(record: record, ownedSlots: 64)
         }
         let reports = counters.sorted { $0.key < $1.key }.map { number, values in
-            StatusReport(
+            NodeStatus(
                 me: NodeID(rawValue: number), cluster: "gyre", members: members, partitionCount: 64, replicas: 3,
                 ringEpoch: 1, ringHash: 7, keys: 9, diskBytes: 99,
-                counters: values.map { StatusReport.Counter(name: $0.key, value: $0.value) })
+                counters: values.map { NodeStatus.Counter(name: $0.key, value: $0.value) })
         }
         return StatusSummary(ClusterStatus(reports: reports))
     }
@@ -55,8 +55,8 @@ import Testing
     }
 
     @Test func figuresThatTheDiskDidNotGiveAreNotShownAsZero() {
-        var counters = self.answers(1...4, [StatusReport.shedsClients: 0])
-        counters[5] = [StatusReport.figuresMissing: 1, StatusReport.shedsClients: 1]
+        var counters = self.answers(1...4, [NodeStatus.shedsClients: 0])
+        counters[5] = [NodeStatus.figuresMissing: 1, NodeStatus.shedsClients: 1]
         let summary = self.summary(faults: [5: .stalledDisk], counters: counters)
         #expect(summary.rows.map(\.keys) == [9, 9, 9, 9, nil])
         #expect(summary.rows.map(\.diskBytes) == [99, 99, 99, 99, nil])
@@ -70,7 +70,7 @@ import Testing
     func aMissingQuorumIsNamed(needed: UInt64, fault: HealthFault?, available: Int?) {
         let summary = self.summary(
             faults: fault.map { [2: $0] } ?? [:], dead: [3, 4, 5],
-            counters: self.answers(1...2, [StatusReport.quorumNodes: needed]))
+            counters: self.answers(1...2, [NodeStatus.quorumNodes: needed]))
         let expected = available.map { count in
             "too few nodes are available for a quorum (\(needed) required, \(count) available), "
                 + "so requests with the default quorums fail"
@@ -79,12 +79,12 @@ import Testing
     }
 
     @Test func strictKeysAreUnavailableIfNoNodeReachesTheirMajority() {
-        var counters = self.answers(1...3, [StatusReport.partitionsWithoutMajority: 19])
+        var counters = self.answers(1...3, [NodeStatus.partitionsWithoutMajority: 19])
         let text =
             "some keys of strict buckets are unavailable, because a majority of the owners cannot be reached in "
             + "19 of 64 partitions"
         #expect(self.summary(dead: [4, 5], counters: counters).problems.contains(text))
-        counters[2] = [StatusReport.partitionsWithoutMajority: 0]
+        counters[2] = [NodeStatus.partitionsWithoutMajority: 0]
         #expect(!self.summary(dead: [4, 5], counters: counters).problems.contains { $0.hasPrefix("some keys") })
     }
 }

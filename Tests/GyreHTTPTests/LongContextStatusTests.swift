@@ -1,6 +1,6 @@
+import GyreAdmin
 import GyreBase
 import GyreClient
-import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreReports
@@ -11,12 +11,12 @@ struct LongContextStatusTests {
     @Test func namesTheLengthAndTheLimit() {
         let record = MemberRecord(
             node: NodeID(rawValue: 2), name: "n1", address: PeerAddress(host: "10.0.0.1", port: 7_400), state: .normal)
-        let report = StatusReport(
+        let report = NodeStatus(
             me: record.node, cluster: "gyre", members: [MemberView(record: record, ownedSlots: 64)],
             partitionCount: 64, replicas: 1, ringEpoch: 1, ringHash: 7, keys: 1, diskBytes: 0,
             counters: [
-                StatusReport.Counter(name: StatusReport.longContextEntries, value: 600),
-                StatusReport.Counter(name: StatusReport.longContextToken, value: 7),
+                NodeStatus.Counter(name: NodeStatus.longContextEntries, value: 600),
+                NodeStatus.Counter(name: NodeStatus.longContextToken, value: 7),
             ])
         let problems = StatusSummary(ClusterStatus(reports: [report])).problems
         #expect(

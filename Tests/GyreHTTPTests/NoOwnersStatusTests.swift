@@ -14,7 +14,7 @@ struct NoOwnersStatusTests {
         if hasLostStore {
             record.labels = [MemberLabel(name: MemberRecord.replacesLabel, value: NodeID(rawValue: 1).description)]
         }
-        let report = StatusReport(
+        let report = NodeStatus(
             me: record.node, cluster: "gyre", members: [MemberView(record: record, ownedSlots: 0)],
             partitionCount: 64, replicas: 1, ringEpoch: 0, ringHash: 7, keys: 0, diskBytes: 0, counters: [])
         let problem = try #require(StatusSummary(ClusterStatus(reports: [report])).problems.last)

@@ -1,6 +1,6 @@
+import GyreAdmin
 import GyreBase
 import GyreClient
-import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreReports
@@ -26,11 +26,11 @@ import Testing
             }
             let waits = awaited.map { node in
                 [
-                    "\(StatusReport.transactionWaits)ab_\(NodeID(rawValue: node))", "storage_tombstones",
-                    "\(StatusReport.deadMilliseconds)\(NodeID(rawValue: node))",
-                ].map { StatusReport.Counter(name: $0, value: 5_000) }
+                    "\(NodeStatus.transactionWaits)ab_\(NodeID(rawValue: node))", "storage_tombstones",
+                    "\(NodeStatus.deadMilliseconds)\(NodeID(rawValue: node))",
+                ].map { NodeStatus.Counter(name: $0, value: 5_000) }
             }
-            return StatusReport(
+            return NodeStatus(
                 me: NodeID(rawValue: me), cluster: "gyre", members: members, partitionCount: 64, replicas: 1,
                 ringEpoch: 1, ringHash: 7, keys: 0, diskBytes: 0, counters: waits ?? [])
         }

@@ -9,10 +9,10 @@ import Testing
 @Suite struct StatusSummaryTests {
     private static func status(ringChanging: UInt64) -> ClusterStatus {
         ClusterStatus(reports: [
-            StatusReport(
+            NodeStatus(
                 me: NodeID(rawValue: 1), cluster: "gyre", members: [], partitionCount: 64, replicas: 0, ringEpoch: 1,
                 ringHash: 7, keys: 0, diskBytes: 0,
-                counters: [StatusReport.Counter(name: StatusReport.ringChanging, value: ringChanging)])
+                counters: [NodeStatus.Counter(name: NodeStatus.ringChanging, value: ringChanging)])
         ])
     }
 
@@ -31,7 +31,7 @@ import Testing
                 member(4, .joining, .dead),
             ]
             let reports = (1...2).map { number in
-                StatusReport(
+                NodeStatus(
                     me: NodeID(rawValue: UInt64(number)), cluster: "gyre", members: members, partitionCount: 64,
                     replicas: 0, ringEpoch: 0, ringHash: 7, keys: 0, diskBytes: 0, counters: [])
             }
@@ -44,32 +44,32 @@ import Testing
 
     @Test(
         arguments: [
-            (StatusReport.clockDispute, 7_200_000, "n1 refuses requests that depend on the time"),
-            (StatusReport.missedPartitions + NodeID(rawValue: 1).description, 12, "n1 is catching up"),
+            (NodeStatus.clockDispute, 7_200_000, "n1 refuses requests that depend on the time"),
+            (NodeStatus.missedPartitions + NodeID(rawValue: 1).description, 12, "n1 is catching up"),
         ] as [(String, UInt64, String)])
     func disputedClocksAndMissedWritesAreNotHealthy(counter: String, value: UInt64, beginning: String) {
         let record = MemberRecord(
             node: NodeID(rawValue: 1), name: "n1", address: PeerAddress(host: "10.0.0.1", port: 7_400), state: .normal)
-        let report = StatusReport(
+        let report = NodeStatus(
             me: record.node, cluster: "gyre", members: [MemberView(record: record, ownedSlots: 64)],
             partitionCount: 64, replicas: 1, ringEpoch: 1, ringHash: 7, keys: 0, diskBytes: 0,
-            counters: [StatusReport.Counter(name: counter, value: value)])
+            counters: [NodeStatus.Counter(name: counter, value: value)])
         #expect(StatusSummary(ClusterStatus(reports: [report])).problems.map { $0.hasPrefix(beginning) } == [true])
     }
 
     @Test(
         arguments: [
-            (StatusReport.clockBehind, 30_049, ["the clock of n1 is 30.0 s behind the other nodes"]),
-            (StatusReport.clockAhead, 1_500, ["the clock of n1 is 1.5 s ahead of the other nodes"]),
-            (StatusReport.clockAhead, 1_000, []),
+            (NodeStatus.clockBehind, 30_049, ["the clock of n1 is 30.0 s behind the other nodes"]),
+            (NodeStatus.clockAhead, 1_500, ["the clock of n1 is 1.5 s ahead of the other nodes"]),
+            (NodeStatus.clockAhead, 1_000, []),
         ] as [(String, UInt64, [String])])
     func aNodeWhoseClockIsWrongIsNamed(counter: String, milliseconds: UInt64, problems: [String]) {
         let record = MemberRecord(
             node: NodeID(rawValue: 1), name: "n1", address: PeerAddress(host: "10.0.0.1", port: 7_400), state: .normal)
-        let report = StatusReport(
+        let report = NodeStatus(
             me: record.node, cluster: "gyre", members: [MemberView(record: record, ownedSlots: 64)],
             partitionCount: 64, replicas: 1, ringEpoch: 1, ringHash: 7, keys: 0, diskBytes: 0,
-            counters: [StatusReport.Counter(name: counter, value: milliseconds)])
+            counters: [NodeStatus.Counter(name: counter, value: milliseconds)])
         let shown = StatusSummary(ClusterStatus(reports: [report])).problems
         #expect(shown == problems.map { $0 + ": correct it, for example with 'chronyc makestep'" })
     }
@@ -88,13 +88,13 @@ import Testing
         let record = MemberRecord(
             node: NodeID(rawValue: 1), name: "n1", address: PeerAddress(host: "10.0.0.1", port: 7_400), state: .normal)
         let minutes: [String: Int?] = [
-            StatusReport.clusterClock: 0, StatusReport.certificateEnd: end, StatusReport.certificateDue: due,
-            StatusReport.authorityEnd: authority,
+            NodeStatus.clusterClock: 0, NodeStatus.certificateEnd: end, NodeStatus.certificateDue: due,
+            NodeStatus.authorityEnd: authority,
         ]
         let counters = minutes.compactMap { name, minutes in
-            minutes.map { StatusReport.Counter(name: name, value: UInt64(30_000_000 + $0) * 60_000) }
+            minutes.map { NodeStatus.Counter(name: name, value: UInt64(30_000_000 + $0) * 60_000) }
         }
-        let report = StatusReport(
+        let report = NodeStatus(
             me: record.node, cluster: "gyre", members: [MemberView(record: record, ownedSlots: 64)],
             partitionCount: 64, replicas: 1, ringEpoch: 1, ringHash: 7, keys: 0, diskBytes: 0, counters: counters)
         let shown = StatusSummary(ClusterStatus(reports: [report])).problems
@@ -112,13 +112,13 @@ import Testing
                 if number == 2 { record.liveness = liveness }
                 return MemberView(record: record, ownedSlots: 64)
             }
-            let away = StatusReport.deadMilliseconds + NodeID(rawValue: 2).description
-            let report = StatusReport(
+            let away = NodeStatus.deadMilliseconds + NodeID(rawValue: 2).description
+            let report = NodeStatus(
                 me: NodeID(rawValue: 1), cluster: "gyre", members: members, partitionCount: 64, replicas: 2,
                 ringEpoch: 1, ringHash: 7, keys: 0, diskBytes: 0,
                 counters: [
-                    StatusReport.Counter(name: "storage_tombstones", value: tombstones),
-                    StatusReport.Counter(name: away, value: 300_000),
+                    NodeStatus.Counter(name: "storage_tombstones", value: tombstones),
+                    NodeStatus.Counter(name: away, value: 300_000),
                 ])
             return StatusSummary(ClusterStatus(reports: [report])).deletions
         }
@@ -176,7 +176,7 @@ import Testing
                     node: NodeID(rawValue: 9), name: "gone", address: PeerAddress(host: "10.0.0.1", port: 7_400),
                     state: .removed),
                 ownedSlots: 0))
-        let report = StatusReport(
+        let report = NodeStatus(
             me: NodeID(rawValue: 1), cluster: "gyre", members: members, partitionCount: 64, replicas: 1, ringEpoch: 1,
             ringHash: 7, keys: 0, diskBytes: 0, counters: [])
         #expect(StatusSummary(ClusterStatus(reports: [report])).versions == text)

@@ -16,9 +16,9 @@ import Testing
             if number == 3, isDown { record.liveness = .dead }
             return MemberView(record: record, ownedSlots: 64)
         }
-        let named = counters.map { StatusReport.Counter(name: $0.key, value: $0.value) }
+        let named = counters.map { NodeStatus.Counter(name: $0.key, value: $0.value) }
         let reports = members.prefix(isDown ? 2 : 3).map { member in
-            StatusReport(
+            NodeStatus(
                 me: member.record.node, cluster: "gyre", members: members, partitionCount: 64, replicas: 3,
                 ringEpoch: 1,
                 ringHash: 7, keys: 0, diskBytes: 0, counters: named)
@@ -27,7 +27,7 @@ import Testing
     }
 
     @Test func anOpenTransactionIsOneProblemWithAllItsDeciders() {
-        let prefix = StatusReport.transactionWaits + "00000000000000ab_"
+        let prefix = NodeStatus.transactionWaits + "00000000000000ab_"
         let summary = self.summary(["\(prefix)\(NodeID(rawValue: 2))": 5_100, "\(prefix)\(NodeID(rawValue: 3))": 5_100])
         let text = "transaction 00000000000000ab has been open for 5s and is waiting for "
         #expect(summary.problems == [text + "n2, n3: it will be resolved when the other nodes can reach them"])
@@ -35,7 +35,7 @@ import Testing
             self.summary(["\(prefix)\(NodeID(rawValue: 3))": 5_100], isDown: true).problems.last
                 == text + "n3: start it. If a node is permanently lost, run 'gyre remove n3' or "
                 + "'gyre replace n3 --with NEW', and the remaining nodes will resolve the transaction")
-        #expect(self.summary([StatusReport.transactionsOpen: 4]).problems.isEmpty)
+        #expect(self.summary([NodeStatus.transactionsOpen: 4]).problems.isEmpty)
     }
 
     @Test func scriptsWithoutAFilterAreNamed() {

@@ -213,8 +213,8 @@ struct AuthorTests {
     func statusReportsAContextOf512Entries(entries: Int) throws {
         let key = try self.makeKey(in: "default", entries: entries)
         #expect(key.put("c", at: 1).isStored)
-        #expect(key.cluster.counter(StatusReport.longContextEntries, of: 1) == (entries == 512 ? 512 : nil))
-        let token = key.cluster.counter(StatusReport.longContextToken, of: 1)
+        #expect(key.cluster.counter(NodeStatus.longContextEntries, of: 1) == (entries == 512 ? 512 : nil))
+        let token = key.cluster.counter(NodeStatus.longContextToken, of: 1)
         #expect(token == (entries == 512 ? key.name.token.rawValue : nil))
         let named = key.cluster.nodes[1].node.longContextKey
         #expect(named == (entries == 512 ? key.name : nil))

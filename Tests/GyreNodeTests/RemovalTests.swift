@@ -76,7 +76,7 @@ extension TestCluster {
             Issue.record("the node sent no status")
             return
         }
-        #expect(report.counter(StatusReport.smallestWrites) == smallest)
+        #expect(report.counter(NodeStatus.smallestWrites) == smallest)
         #expect((cluster.refusal(ofRemoving: 3) == nil) == (smallest > 1))
     }
 

@@ -7,7 +7,7 @@ import GyreRing
 import Testing
 
 @Suite("A node's status report") struct StatusTests {
-    private func report(_ response: ClientResponse?) -> StatusReport? {
+    private func report(_ response: ClientResponse?) -> NodeStatus? {
         if case .status(let report) = response { report } else { nil }
     }
 
@@ -42,6 +42,6 @@ import Testing
         }
         #expect((expected > 0) == (deadCount == 2))
         let counters = try #require(self.report(cluster.ask(0, .admin(.status)))).counters
-        #expect(counters.first { $0.name == StatusReport.partitionsWithoutMajority }?.value == UInt64(expected))
+        #expect(counters.first { $0.name == NodeStatus.partitionsWithoutMajority }?.value == UInt64(expected))
     }
 }

@@ -188,12 +188,12 @@ struct AtomicCommitTests {
         try cluster.wait(.seconds(3))
         let counters = try cluster.counters(of: 0)
         #expect(
-            counters[StatusReport.transactionsOpen] == 1
-                && counters.keys.count { $0.hasPrefix(StatusReport.transactionWaits) } == 2)
+            counters[NodeStatus.transactionsOpen] == 1
+                && counters.keys.count { $0.hasPrefix(NodeStatus.transactionWaits) } == 2)
         #expect(try cluster.ask(.get(GetRequest(name: name("a"), reads: .one))) == .notFound(context: VersionVector()))
         try cluster.start(1)
         try converse("wait 3000\nMGET a b -> *2 $-1 $-1", in: cluster)
-        #expect(try cluster.counters(of: 0)[StatusReport.transactionsOpen] == 0)
+        #expect(try cluster.counters(of: 0)[NodeStatus.transactionsOpen] == 0)
     }
 
     @Test(arguments: [3, 5])

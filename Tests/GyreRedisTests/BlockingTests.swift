@@ -1,6 +1,6 @@
 import GyreBase
 import GyreCausality
-import GyreData
+import GyreExecutor
 import GyreMessages
 import GyreSimulator
 import NIOCore

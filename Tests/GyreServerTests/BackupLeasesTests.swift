@@ -1,6 +1,6 @@
 import Foundation
+import GyreAdmin
 import GyreBase
-import GyreInquiries
 import GyreMessages
 import Testing
 

@@ -11,14 +11,14 @@ private let staging = ClusterID(rawValue: 0xB)
 private func statusReport(
     of node: UInt64, clusterID: ClusterID?, members: [(node: UInt64, address: PeerAddress)],
     state: MemberState = .normal
-) -> StatusReport {
+) -> NodeStatus {
     let views = members.map { member in
         let record = MemberRecord(
             node: NodeID(rawValue: member.node), name: "n\(member.node)", address: member.address, state: state)
         return MemberView(record: record, ownedSlots: 8)
     }
-    let counters = clusterID.map { [StatusReport.Counter(name: "\(StatusReport.clusterIDPrefix)\($0)", value: 1)] }
-    return StatusReport(
+    let counters = clusterID.map { [NodeStatus.Counter(name: "\(NodeStatus.clusterIDPrefix)\($0)", value: 1)] }
+    return NodeStatus(
         me: NodeID(rawValue: node), cluster: "test", members: views, partitionCount: 8, replicas: 1, ringEpoch: 1,
         ringHash: 1, keys: 0, diskBytes: 0, counters: counters ?? [])
 }

@@ -181,7 +181,7 @@ func report(of members: [(node: NodeID, address: PeerAddress)], replicas: UInt8 
         )
     }
     return .status(
-        StatusReport(
+        NodeStatus(
             me: members.first?.node ?? NodeID(rawValue: 1), cluster: "test", members: views, partitionCount: 8,
             replicas: replicas, ringEpoch: 1, ringHash: 1, keys: 0, diskBytes: 0, counters: []
         )

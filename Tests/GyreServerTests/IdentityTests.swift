@@ -46,7 +46,7 @@ struct IdentityTests {
         } catch ServerError.refused(let text) { return text }
     }
 
-    private func report(of server: TestServer) throws -> StatusReport? {
+    private func report(of server: TestServer) throws -> NodeStatus? {
         let socket = try RawSocket(port: server.port)
         _ = try socket.introduce()
         guard case .status(let report) = try socket.ask(.admin(.status)) else { return nil }
@@ -160,7 +160,7 @@ struct IdentityTests {
             }
             await twin.server.close()
             let report = try #require(try self.report(of: second))
-            #expect(report.counters.contains { $0.name == StatusReport.identityInUse && $0.value == 1 })
+            #expect(report.counters.contains { $0.name == NodeStatus.identityInUse && $0.value == 1 })
             try await second.stop()
             try await first.stop()
             self.remove(copy, home)
@@ -174,11 +174,11 @@ struct IdentityTests {
         proxy.target = server.server.listen
         #expect(try await self.eventually { try server.counter("handshakes_refused") > 0 })
         // That it was itself is known once the refusal is read; from then on it is not dialled again.
-        #expect(try await self.eventually { try server.counter(StatusReport.identityInUse) == 0 })
+        #expect(try await self.eventually { try server.counter(NodeStatus.identityInUse) == 0 })
         let dials = proxy.connections
         try await Task.sleep(for: .milliseconds(1_500))
         #expect(proxy.connections == dials)
-        #expect(try server.counter(StatusReport.identityInUse) == 0)
+        #expect(try server.counter(NodeStatus.identityInUse) == 0)
         try await server.stop()
         try await proxy.close()
     }

@@ -1,5 +1,5 @@
+import GyreAdmin
 import GyreClient
-import GyreInquiries
 import GyreRedis
 import GyreReports
 import TestRedis

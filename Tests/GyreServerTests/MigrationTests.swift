@@ -17,7 +17,7 @@ struct MigrationTests {
         let seed = try await FakeNode(node: 1, version: version) { _ in .silence }
         var record = MemberRecord(node: seed.node, name: "seed", address: seed.address, state: .normal)
         record.note(format: FormatVersion(rawValue: version), disk: FormatVersion(rawValue: diskFormat))
-        let report = StatusReport(
+        let report = NodeStatus(
             me: seed.node, cluster: "gyre", members: [MemberView(record: record, ownedSlots: 8)], partitionCount: 8,
             replicas: 1, ringEpoch: ringEpoch, ringHash: 1, keys: 0, diskBytes: 0, counters: [])
         seed.follow { _ in .response(.status(report)) }

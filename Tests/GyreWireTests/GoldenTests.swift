@@ -37,11 +37,11 @@ enum Golden {
             id: id, name: name, seen: .given(Self.context), value: ByteBuffer(string: "value"), metadata: metadata,
             timeToLiveMilliseconds: 30_000, ifAbsent: true, writes: .quorum, primaryWrites: .count(2)
         )
-        let report = StatusReport(
+        let report = NodeStatus(
             me: Self.node, cluster: "c", members: [MemberView(record: Self.record, ownedSlots: 1_024)],
             partitionCount: 1_024, replicas: 3, ringEpoch: 7, ringHash: 8, keys: 9, diskBytes: 10,
-            hints: [StatusReport.Backlog(target: Self.node, count: 300, bytes: 30_000, ageMilliseconds: 2_000)],
-            counters: [StatusReport.Counter(name: "puts", value: 11)]
+            hints: [NodeStatus.Backlog(target: Self.node, count: 300, bytes: 30_000, ageMilliseconds: 2_000)],
+            counters: [NodeStatus.Counter(name: "puts", value: 11)]
         )
         let location = LocationReport(token: Token(rawValue: 12), partition: 13, owners: [Self.node])
         let welcome = HelloReply.welcome(protocolVersion: 1, cluster: "c", node: Self.node)

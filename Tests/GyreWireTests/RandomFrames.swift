@@ -240,8 +240,8 @@ struct RandomFrames {
         ])
     }
 
-    mutating func status() -> StatusReport {
-        StatusReport(
+    mutating func status() -> NodeStatus {
+        NodeStatus(
             me: self.node(), cluster: self.text(max: 30),
             members: (0..<self.random.below(4)).map { _ in
                 MemberView(record: self.member(), ownedSlots: self.number())
@@ -249,11 +249,11 @@ struct RandomFrames {
             partitionCount: self.word32(), replicas: UInt8(self.random.below(256)), ringEpoch: self.number(),
             ringHash: self.random.next(), keys: self.number(), diskBytes: self.number(),
             hints: (0..<self.random.below(4)).map { _ in
-                StatusReport.Backlog(
+                NodeStatus.Backlog(
                     target: self.node(), count: self.number(), bytes: self.number(), ageMilliseconds: self.number())
             },
             counters: (0..<self.random.below(4)).map { _ in
-                StatusReport.Counter(name: self.text(max: 20), value: self.number())
+                NodeStatus.Counter(name: self.text(max: 20), value: self.number())
             }
         )
     }

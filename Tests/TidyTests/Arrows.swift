@@ -3,7 +3,7 @@ enum Arrows {
     /// Modules without a socket, file, clock, task, lock or logger.
     static let pure: Set<String> = [
         "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMerkle", "GyreMessages",
-        "GyreStorage", "GyreNode", "GyreCut", "GyreData", "GyreRedis", "GyreHistory", "GyreSimulator",
+        "GyreStorage", "GyreNode", "GyreBackupCut", "GyreExecutor", "GyreRedis", "GyreHistory", "GyreSimulator",
     ]
 
     /// What a module may import besides the standard library.
@@ -18,11 +18,11 @@ enum Arrows {
         "GyreNode": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage NIOCore"
         ),
-        "GyreCut": words("GyreBase GyreCausality GyreMerkle GyreMessages GyreStorage NIOCore"),
-        "GyreData": words("GyreBase GyreCausality GyreMessages NIOCore"),
-        "GyreRedis": words("GyreBase GyreCausality GyreMessages GyreData NIOCore RealModule"),
+        "GyreBackupCut": words("GyreBase GyreCausality GyreMerkle GyreMessages GyreStorage NIOCore"),
+        "GyreExecutor": words("GyreBase GyreCausality GyreMessages NIOCore"),
+        "GyreRedis": words("GyreBase GyreCausality GyreMessages GyreExecutor NIOCore RealModule"),
         "GyreHistory": words("GyreBase BitCollections HeapModule"),
-        "GyreInquiries": words("GyreBase GyreMessages NIOCore Foundation FoundationEssentials"),
+        "GyreAdmin": words("GyreBase GyreMessages NIOCore Foundation FoundationEssentials"),
         "GyreWire": words("GyreBase GyreCausality GyreMembership GyreMessages NIOCore"),
         "GyreLevelDB": words(
             "CLevelDB CLevelDBEnvironment GyreBase GyreCausality GyreStorage GyreSystem NIOCore NIOConcurrencyHelpers"
@@ -30,11 +30,11 @@ enum Arrows {
         .union(platform),
         "GyreServer": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage GyreNode GyreWire"
-                + " GyreData GyreRedis GyreLevelDB GyreMetrics GyreTracing GyreSecurity GyreSockets GyreTLS GyreInquiries CProcess CLua Tracing GyreSystem NIOCore NIOPosix NIOConcurrencyHelpers Logging CoreMetrics ServiceLifecycle"
+                + " GyreExecutor GyreRedis GyreLevelDB GyreMetrics GyreTracing GyreSecurity GyreSockets GyreTLS GyreAdmin CProcess CLua Tracing GyreSystem NIOCore NIOPosix NIOConcurrencyHelpers Logging CoreMetrics ServiceLifecycle"
         ).union(platform),
         "GyreClient": words(
-            "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreWire GyreData GyreSockets GyreTLS GyreSystem NIOCore NIOPosix"
-                + " NIOConcurrencyHelpers GyreInquiries HeapModule Logging ServiceLifecycle"
+            "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreWire GyreExecutor GyreSockets GyreTLS GyreSystem NIOCore NIOPosix"
+                + " NIOConcurrencyHelpers GyreAdmin HeapModule Logging ServiceLifecycle"
         ).union(platform),
         "GyreSockets": words("NIOCore").union(platform),
         "GyreSystem": words("GyreBase").union(platform),
@@ -45,24 +45,26 @@ enum Arrows {
         "GyreMetrics": words("CoreMetrics").union(platform),
         "GyreTracing": words("GyreBase Tracing ServiceLifecycle").union(platform),
         "GyreReports": words(
-            "GyreBase GyreCausality GyreMembership GyreMessages GyreClient GyreInquiries GyreSystem NIOCore FoundationEssentials"
+            "GyreBase GyreCausality GyreMembership GyreMessages GyreClient GyreAdmin GyreSystem NIOCore FoundationEssentials"
         ),
         "GyreBackup": words(
-            "GyreBase GyreCausality GyreCut GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage GyreClient GyreData GyreReports GyreInquiries GyreS3 GyreSystem NIOCore"
+            "GyreBase GyreCausality GyreBackupCut GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage GyreClient GyreExecutor GyreReports GyreAdmin GyreS3 GyreSystem NIOCore"
         ).union(platform),
-        "GyreTables": words("GyreBase GyreCausality GyreClient GyreData GyreRedis GyreReports GyreSystem NIOCore")
-            .union(platform),
+        "GyreImportExport": words(
+            "GyreBase GyreCausality GyreClient GyreExecutor GyreRedis GyreReports GyreSystem NIOCore"
+        )
+        .union(platform),
         "GyreHTTP": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics"
-                + " COpenAPI CTime GyreData GyreInquiries GyreTracing GyreTLS GyreSecurity Tracing HummingbirdCore HTTPTypes NIOHTTPTypes NIOHTTP1 NIOCore NIOPosix CoreMetrics Logging ServiceLifecycle"
+                + " COpenAPI CTime GyreExecutor GyreAdmin GyreTracing GyreTLS GyreSecurity Tracing HummingbirdCore HTTPTypes NIOHTTPTypes NIOHTTP1 NIOCore NIOPosix CoreMetrics Logging ServiceLifecycle"
         ).union(platform),
         "GyreSimulator": words(
             "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreStorage GyreNode GyreWire"
-                + " GyreCut GyreMerkle GyreData GyreRedis GyreHistory NIOCore BitCollections HeapModule"
+                + " GyreBackupCut GyreMerkle GyreExecutor GyreRedis GyreHistory NIOCore BitCollections HeapModule"
         ),
         "gyre": words(
             "GyreBase GyreCausality GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics GyreHTTP GyreS3"
-                + " GyreTracing GyreTables GyreBackup GyreSecurity GyreTLS GyreInquiries GyreData GyreRedis CProcess CYAML CZlib GyreSystem ArgumentParser Histogram ServiceLifecycle Logging CoreMetrics NIOCore NIOPosix"
+                + " GyreTracing GyreImportExport GyreBackup GyreSecurity GyreTLS GyreAdmin GyreExecutor GyreRedis CProcess CYAML CZlib GyreSystem ArgumentParser Histogram ServiceLifecycle Logging CoreMetrics NIOCore NIOPosix"
         ).union(platform),
     ]
 

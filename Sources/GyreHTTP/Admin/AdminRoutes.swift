@@ -148,7 +148,7 @@ struct AdminRoutes: Sendable {
     }
 
     /// The name of each partition's first owner. The result is empty while there is no ring.
-    private static func primaries(_ report: StatusReport) -> [String] {
+    private static func primaries(_ report: NodeStatus) -> [String] {
         let view = ClusterView()
         view.learn(report)
         guard let ring = view.ring else { return [] }
@@ -194,7 +194,7 @@ struct AdminRoutes: Sendable {
         return Answer(.ok, "text/plain; version=0.0.4; charset=utf-8", text)
     }
 
-    private func report() async throws(Refusal) -> StatusReport {
+    private func report() async throws(Refusal) -> NodeStatus {
         guard case .status(let report) = try await self.objects.ask(.admin(.status), Self.timeout) else {
             throw Self.unexpectedResponse
         }

@@ -17,7 +17,7 @@ final class ScrapeGauges: Sendable {
     }
 
     /// Updates the gauges from the node's status report.
-    func set(_ report: StatusReport, httpConnections: Int) {
+    func set(_ report: NodeStatus, httpConnections: Int) {
         var names: [NodeID: String] = [:]
         for member in report.members { names[member.record.node] = member.record.name }
         self.state.withLock { state in
@@ -27,11 +27,11 @@ final class ScrapeGauges: Sendable {
                 case "storage_tombstones" where report.hasDiskFigures:
                     Self.set(&state, "gyre_tombstones", Double(counter.value))
                 case "tombstones_wait_for": Self.set(&state, "gyre_tombstones_wait_for", Double(counter.value))
-                case StatusReport.transactionsOpen: Self.set(&state, "gyre_transactions_open", Double(counter.value))
+                case NodeStatus.transactionsOpen: Self.set(&state, "gyre_transactions_open", Double(counter.value))
                 default: break
                 }
             }
-            Self.set(&state, "gyre_stopping", Double(report.counter(StatusReport.stopping) ?? 0))
+            Self.set(&state, "gyre_stopping", Double(report.counter(NodeStatus.stopping) ?? 0))
             Self.set(&state, "gyre_http_connections", Double(httpConnections))
             for word in ["joining", "normal", "leaving", "down", "removed"] {
                 let count = report.members.count { StatusSummary.word($0.record) == word }
@@ -49,7 +49,7 @@ final class ScrapeGauges: Sendable {
         }
     }
 
-    private static func setBacklog(_ state: inout State, _ target: String, _ backlog: StatusReport.Backlog?) {
+    private static func setBacklog(_ state: inout State, _ target: String, _ backlog: NodeStatus.Backlog?) {
         let count = backlog?.count ?? 0
         let lag = count == 0 ? 0 : Double(backlog?.ageMilliseconds ?? 0) / 1_000
         self.set(&state, "gyre_hints_pending", Double(count), by: ("target", target))

@@ -1,6 +1,6 @@
 import GyreBase
 import GyreClient
-import GyreData
+import GyreExecutor
 import GyreMessages
 import GyreReports
 import GyreServer

@@ -14,7 +14,7 @@ public enum LargeCollectionState: String, CaseIterable, Sendable {
     case siblings = "large_collections_siblings"
 
     /// Whether one of the nodes that sent `reports` has a collection in this state.
-    public func isReported(in reports: [StatusReport]) -> Bool {
+    public func isReported(in reports: [NodeStatus]) -> Bool {
         reports.contains { report in report.counters.contains { $0.name == self.rawValue && $0.value > 0 } }
     }
 }

@@ -42,7 +42,7 @@ public struct StrictnessFigures: Hashable, Sendable {
     public init() {}
 
     /// Reads `counters` from a report; nil if it has none, like the report of a node that cannot use its store.
-    public init?(_ report: StatusReport) {
+    public init?(_ report: NodeStatus) {
         func value(_ name: String) -> UInt64? { report.counters.first { $0.name == name }?.value }
         guard let setting = value(Name.setting) else { return nil }
         self.isRedisStrict = setting != 0
@@ -55,15 +55,15 @@ public struct StrictnessFigures: Hashable, Sendable {
     }
 
     /// The figures as counters of a status report.
-    public var counters: [StatusReport.Counter] {
+    public var counters: [NodeStatus.Counter] {
         [
-            StatusReport.Counter(name: Name.setting, value: self.isRedisStrict ? 1 : 0),
-            StatusReport.Counter(name: Name.databasesInForce, value: self.inForce.databases),
-            StatusReport.Counter(name: Name.bucketsInForce, value: self.inForce.buckets),
-            StatusReport.Counter(name: Name.databasesWaiting, value: self.waiting.databases),
-            StatusReport.Counter(name: Name.bucketsWaiting, value: self.waiting.buckets),
-            StatusReport.Counter(name: Name.wait, value: UInt64(self.wait?.rawValue ?? 0)),
-            StatusReport.Counter(name: Name.weakenedByProperties, value: self.weakenedByProperties),
+            NodeStatus.Counter(name: Name.setting, value: self.isRedisStrict ? 1 : 0),
+            NodeStatus.Counter(name: Name.databasesInForce, value: self.inForce.databases),
+            NodeStatus.Counter(name: Name.bucketsInForce, value: self.inForce.buckets),
+            NodeStatus.Counter(name: Name.databasesWaiting, value: self.waiting.databases),
+            NodeStatus.Counter(name: Name.bucketsWaiting, value: self.waiting.buckets),
+            NodeStatus.Counter(name: Name.wait, value: UInt64(self.wait?.rawValue ?? 0)),
+            NodeStatus.Counter(name: Name.weakenedByProperties, value: self.weakenedByProperties),
         ]
     }
 }

@@ -79,12 +79,12 @@ extension Node {
     }
 
     /// The counters with which `gyre status` warns about a long context.
-    var longContextCounters: [StatusReport.Counter] {
+    var longContextCounters: [NodeStatus.Counter] {
         guard let name = self.longContextKey else { return [] }
         return [
-            StatusReport.Counter(
-                name: StatusReport.longContextEntries, value: UInt64(self.authors.longContext.entries)),
-            StatusReport.Counter(name: StatusReport.longContextToken, value: name.token.rawValue),
+            NodeStatus.Counter(
+                name: NodeStatus.longContextEntries, value: UInt64(self.authors.longContext.entries)),
+            NodeStatus.Counter(name: NodeStatus.longContextToken, value: name.token.rawValue),
         ]
     }
 }

@@ -132,15 +132,15 @@ final class Gaps<Host: GapHost & ~Copyable> {
     }
 
     /// The counters for `gyre status`, without those that are 0.
-    var statusCounters: [StatusReport.Counter] {
+    var statusCounters: [NodeStatus.Counter] {
         let isBlocked = self.corruptKeys.isBlocked || self.partitions.keys.contains { self.isBlocked($0) }
         let values = [
-            (StatusReport.gapLeaves, self.partitions.values.reduce(0) { $0 + $1.open.count }),
-            (StatusReport.corruptKeys, self.corruptKeys.count),
-            (StatusReport.healingBlocked, isBlocked ? 1 : 0),
-            (StatusReport.storeOutdated, self.mayHaveRevived ? 1 : 0),
+            (NodeStatus.gapLeaves, self.partitions.values.reduce(0) { $0 + $1.open.count }),
+            (NodeStatus.corruptKeys, self.corruptKeys.count),
+            (NodeStatus.healingBlocked, isBlocked ? 1 : 0),
+            (NodeStatus.storeOutdated, self.mayHaveRevived ? 1 : 0),
         ]
-        return values.filter { $0.1 > 0 }.map { StatusReport.Counter(name: $0.0, value: UInt64($0.1)) }
+        return values.filter { $0.1 > 0 }.map { NodeStatus.Counter(name: $0.0, value: UInt64($0.1)) }
     }
 
     func checkInvariants() throws(InvariantViolation) {

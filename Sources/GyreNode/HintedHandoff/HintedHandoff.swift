@@ -77,7 +77,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
     }
 
     var deliveryTags: [UInt64] { self.deliveries.tags }
-    var statusCounters: [StatusReport.Counter] { self.missedWrites.counters }
+    var statusCounters: [NodeStatus.Counter] { self.missedWrites.counters }
 
     func hasHints(for node: NodeID) -> Bool { self.index(of: node) != nil }
 
@@ -404,10 +404,10 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
 
     /// Returns each node's backlog of hints for the status report. A journal that has yet to be sent counts as one
     /// hint.
-    func backlogs(_ hints: [HintBacklog], _ host: borrowing Host) -> [StatusReport.Backlog] {
+    func backlogs(_ hints: [HintBacklog], _ host: borrowing Host) -> [NodeStatus.Backlog] {
         let wall = host.now.wall.milliseconds
         var backlogs = hints.map { stored in
-            StatusReport.Backlog(
+            NodeStatus.Backlog(
                 target: stored.target, count: stored.count, bytes: stored.bytes,
                 ageMilliseconds: wall - min(stored.since.milliseconds, wall))
         }

@@ -77,10 +77,10 @@ public struct MissedWrites: Sendable {
     }
 
     /// The counters for `gyre status`.
-    var counters: [StatusReport.Counter] {
+    var counters: [NodeStatus.Counter] {
         self.nodes.map { node in
-            StatusReport.Counter(
-                name: StatusReport.missedPartitions + node.description, value: UInt64(self.remaining(for: node)))
+            NodeStatus.Counter(
+                name: NodeStatus.missedPartitions + node.description, value: UInt64(self.remaining(for: node)))
         }
     }
 

@@ -78,13 +78,13 @@ extension Node {
     }
 
     /// The status counters from which `Shortfall` is derived, except those about damaged files.
-    var shortfallCounters: [StatusReport.Counter] {
+    var shortfallCounters: [NodeStatus.Counter] {
         let flags = [
-            (StatusReport.storeVerifying, self.trees.isSurveying),
-            (StatusReport.rebuildingDisk, self.repairs.mustRebuild),
-            (StatusReport.catchingUp, self.backlogs.catchingUp.contains(self.me)),
+            (NodeStatus.storeVerifying, self.trees.isSurveying),
+            (NodeStatus.rebuildingDisk, self.repairs.mustRebuild),
+            (NodeStatus.catchingUp, self.backlogs.catchingUp.contains(self.me)),
         ]
-        let names = flags.filter(\.1).map(\.0) + self.backlogs.own.map { StatusReport.backlogPrefix + $0.description }
-        return self.gaps.statusCounters + names.map { StatusReport.Counter(name: $0, value: 1) }
+        let names = flags.filter(\.1).map(\.0) + self.backlogs.own.map { NodeStatus.backlogPrefix + $0.description }
+        return self.gaps.statusCounters + names.map { NodeStatus.Counter(name: $0, value: 1) }
     }
 }

@@ -63,16 +63,16 @@ extension Node {
     var fetchFigures: [(name: String, value: UInt64)] {
         var figures: [(name: String, value: UInt64)] = []
         if let left = self.repairs.rebuildComparisonsLeft {
-            figures.append((StatusReport.rebuildComparisons, UInt64(left)))
+            figures.append((NodeStatus.rebuildComparisons, UInt64(left)))
         }
         guard let sync = self.ringChange.sync, !sync.waiting.isEmpty else { return figures }
         guard sync.bytesLacking == 0 else {
-            return figures + [(StatusReport.transferRate, 0), (StatusReport.transferBytesLacking, sync.bytesLacking)]
+            return figures + [(NodeStatus.transferRate, 0), (NodeStatus.transferBytesLacking, sync.bytesLacking)]
         }
         let latest = self.sample(of: sync)
-        figures.append((StatusReport.transferRate, sync.recent.bytesPerSecond(until: latest)))
+        figures.append((NodeStatus.transferRate, sync.recent.bytesPerSecond(until: latest)))
         if let seconds = sync.recent.secondsLeft(after: latest) {
-            figures.append((StatusReport.transferSecondsLeft, seconds))
+            figures.append((NodeStatus.transferSecondsLeft, seconds))
         }
         return figures
     }

@@ -52,9 +52,9 @@ extension Node {
     var settingFigures: [(name: String, value: UInt64)] {
         let settings = self.options.quorum
         let all: [(Quorum.Given, String, Int)] = [
-            (.replicas, StatusReport.replicasSetting, settings.replicas),
-            (.reads, StatusReport.readsSetting, settings.reads),
-            (.writes, StatusReport.writesSetting, settings.writes),
+            (.replicas, NodeStatus.replicasSetting, settings.replicas),
+            (.reads, NodeStatus.readsSetting, settings.reads),
+            (.writes, NodeStatus.writesSetting, settings.writes),
         ]
         return all.filter { settings.given.contains($0.0) }.map { ($0.1, UInt64($0.2)) }
     }

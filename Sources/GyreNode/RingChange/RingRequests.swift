@@ -307,20 +307,20 @@ extension Node {
     func transferFigures() -> [(name: String, value: UInt64)] {
         let report = self.ringReport()
         return [
-            (StatusReport.ringChanging, report.state.next == nil ? 0 : 1), ("transfer_bytes", report.bytesFetched),
+            (NodeStatus.ringChanging, report.state.next == nil ? 0 : 1), ("transfer_bytes", report.bytesFetched),
             ("transfer_keys", report.keysFetched), ("transfer_milliseconds", report.elapsedMilliseconds),
             ("transfer_partitions_foreign", report.partitionsForeign),
             ("transfer_partitions_gained", report.partitionsGained),
             ("transfer_partitions_missing", report.partitionsMissing),
             ("transfer_throttle", UInt64(self.exchanges.throttleLevel)),
-            (StatusReport.smallestWrites, UInt64(self.smallestWrites)),
+            (NodeStatus.smallestWrites, UInt64(self.smallestWrites)),
         ] + self.fetchFigures + self.deadFigures() + self.unreachableFigures + self.settingFigures
     }
 
     /// A status counter for each member that is not known to be dead, but to which this node cannot send requests.
     private var unreachableFigures: [(name: String, value: UInt64)] {
         self.membership.members.filter { self.membership.isAlive($0.node) && !self.isReachable($0.node) }
-            .map { (StatusReport.unreachablePrefix + $0.node.description, 1) }
+            .map { (NodeStatus.unreachablePrefix + $0.node.description, 1) }
     }
 
     /// The number of partitions that this node stores but does not own. This visits every partition.

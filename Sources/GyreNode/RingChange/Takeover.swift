@@ -133,7 +133,7 @@ extension Node {
             else {
                 return nil
             }
-            return (StatusReport.deadMilliseconds + record.node.description, UInt64(max(0, span.wholeMilliseconds)))
+            return (NodeStatus.deadMilliseconds + record.node.description, UInt64(max(0, span.wholeMilliseconds)))
         }
     }
 }

@@ -122,7 +122,7 @@ extension Node {
     }
 
     /// Reads from a member's status report whether it has stored this node's takeover.
-    mutating func noteConfirmation(in report: StatusReport, from node: NodeID) {
+    mutating func noteConfirmation(in report: NodeStatus, from node: NodeID) {
         var version = report.counters.first { $0.name == Self.confirmationCounter + self.me.description }?.value
         // The previous release reports only what it knows.
         if !self.hasAdoptedCurrent {
@@ -167,12 +167,12 @@ extension Node {
     }
 
     /// The status counters that confirm takeovers. None is confirmed while it has a rival, so at most one becomes final.
-    var takeoverConfirmations: [StatusReport.Counter] {
+    var takeoverConfirmations: [NodeStatus.Counter] {
         self.ringChange.storedTakeovers.versions.sorted { $0.key < $1.key }.compactMap { node, version in
             guard let record = self.membership.record(of: node), record.isTakingOver, self.hasPosition(node),
                 self.rivals(of: record).isEmpty
             else { return nil }
-            return StatusReport.Counter(name: Self.confirmationCounter + node.description, value: version)
+            return NodeStatus.Counter(name: Self.confirmationCounter + node.description, value: version)
         }
     }
 }

@@ -46,9 +46,9 @@ struct Takeover {
         return true
     }
 
-    mutating func note(_ report: StatusReport, from node: NodeID, at now: Instant) {
+    mutating func note(_ report: NodeStatus, from node: NodeID, at now: Instant) {
         guard let old = self.old else { return }
-        let counter = report.counters.first { $0.name == StatusReport.deadMilliseconds + old.description }
+        let counter = report.counters.first { $0.name == NodeStatus.deadMilliseconds + old.description }
         let unable: [TakeoverObstacle] = [.disabled, .otherZone, .diskSpace]
         self.reports[node] = Report(
             deadSince: counter.map { now.advanced(by: .milliseconds(-Int64(min($0.value, 1 << 40)))) },
@@ -90,13 +90,13 @@ extension Node {
     }
 
     /// The status counters that tell why this node does not take over from a dead owner with another name.
-    var obstacleCounters: [StatusReport.Counter] {
+    var obstacleCounters: [NodeStatus.Counter] {
         guard let old = self.deadOwner, !self.isNamesake(old) else { return [] }
         let obstacle = self.obstacle(toReplacing: old) ?? .delay
         let delay = UInt64(max(0, self.remainingDelay(for: old).wholeMilliseconds))
         return [
-            StatusReport.Counter(name: TakeoverObstacle.counter, value: obstacle.rawValue),
-            StatusReport.Counter(name: TakeoverObstacle.delayCounter, value: delay),
+            NodeStatus.Counter(name: TakeoverObstacle.counter, value: obstacle.rawValue),
+            NodeStatus.Counter(name: TakeoverObstacle.delayCounter, value: delay),
         ]
     }
 

@@ -64,44 +64,44 @@ extension Node {
         }
     }
 
-    private mutating func report(_ diskFigures: StorageFigures?) -> StatusReport {
+    private mutating func report(_ diskFigures: StorageFigures?) -> NodeStatus {
         let figures = diskFigures ?? StorageFigures()
-        var counters = self.counters.named.map { StatusReport.Counter(name: $0.name, value: $0.value) }
-        counters.append(StatusReport.Counter(name: "storage_commits", value: figures.commits))
-        counters.append(StatusReport.Counter(name: "storage_committed_writes", value: figures.committedWrites))
-        counters.append(StatusReport.Counter(name: "storage_filter_checks", value: figures.filterChecks))
-        counters.append(StatusReport.Counter(name: "storage_filter_negatives", value: figures.filterNegatives))
-        counters.append(StatusReport.Counter(name: "storage_tombstones", value: figures.tombstones))
-        counters.append(StatusReport.Counter(name: "tombstones_wait_for", value: UInt64(self.collectorsMissing)))
-        counters.append(StatusReport.Counter(name: "slow_peers", value: UInt64(self.slowPeers.count)))
+        var counters = self.counters.named.map { NodeStatus.Counter(name: $0.name, value: $0.value) }
+        counters.append(NodeStatus.Counter(name: "storage_commits", value: figures.commits))
+        counters.append(NodeStatus.Counter(name: "storage_committed_writes", value: figures.committedWrites))
+        counters.append(NodeStatus.Counter(name: "storage_filter_checks", value: figures.filterChecks))
+        counters.append(NodeStatus.Counter(name: "storage_filter_negatives", value: figures.filterNegatives))
+        counters.append(NodeStatus.Counter(name: "storage_tombstones", value: figures.tombstones))
+        counters.append(NodeStatus.Counter(name: "tombstones_wait_for", value: UInt64(self.collectorsMissing)))
+        counters.append(NodeStatus.Counter(name: "slow_peers", value: UInt64(self.slowPeers.count)))
         let ahead = self.clocks.cluster.localDifference
         if let room = self.disk.room {
-            counters.append(StatusReport.Counter(name: StatusReport.diskFree, value: room.freeBytes))
-            counters.append(StatusReport.Counter(name: StatusReport.diskSize, value: room.sizeBytes))
+            counters.append(NodeStatus.Counter(name: NodeStatus.diskFree, value: room.freeBytes))
+            counters.append(NodeStatus.Counter(name: NodeStatus.diskSize, value: room.sizeBytes))
         }
-        counters.append(StatusReport.Counter(name: StatusReport.clockAhead, value: UInt64(max(0, ahead))))
-        counters.append(StatusReport.Counter(name: StatusReport.clockBehind, value: UInt64(max(0, -ahead))))
+        counters.append(NodeStatus.Counter(name: NodeStatus.clockAhead, value: UInt64(max(0, ahead))))
+        counters.append(NodeStatus.Counter(name: NodeStatus.clockBehind, value: UInt64(max(0, -ahead))))
         for figure in self.transferFigures() {
-            counters.append(StatusReport.Counter(name: figure.name, value: figure.value))
+            counters.append(NodeStatus.Counter(name: figure.name, value: figure.value))
         }
         counters += self.transactionFigures + self.transferPace.counters + self.longContextCounters
         counters += self.timeCounters + self.handoff.statusCounters + self.shortfallCounters
         counters += self.takeoverConfirmations + self.obstacleCounters
-        if diskFigures == nil { counters.append(StatusReport.Counter(name: StatusReport.figuresMissing, value: 1)) }
-        if figures.isDamaged { counters.append(StatusReport.Counter(name: StatusReport.storeDamaged, value: 1)) }
+        if diskFigures == nil { counters.append(NodeStatus.Counter(name: NodeStatus.figuresMissing, value: 1)) }
+        if figures.isDamaged { counters.append(NodeStatus.Counter(name: NodeStatus.storeDamaged, value: 1)) }
         let quorumNodes = max(self.quorum.reads, self.quorum.writes)
-        counters.append(StatusReport.Counter(name: StatusReport.quorumNodes, value: UInt64(quorumNodes)))
+        counters.append(NodeStatus.Counter(name: NodeStatus.quorumNodes, value: UInt64(quorumNodes)))
         let strictness = self.strictnessFigures()
         counters += strictness.counters
         if strictness.inForce.total > 0 || strictness.waiting.total > 0 {
             let count = UInt64(self.partitionsWithoutMajority)
-            counters.append(StatusReport.Counter(name: StatusReport.partitionsWithoutMajority, value: count))
+            counters.append(NodeStatus.Counter(name: NodeStatus.partitionsWithoutMajority, value: count))
         }
         counters.sort { $0.name < $1.name }
         let members = self.membership.members.map { record in
             MemberView(record: self.shown(record), ownedSlots: UInt64(self.ring.share(of: record.node).owned))
         }
-        return StatusReport(
+        return NodeStatus(
             me: self.me, cluster: self.options.cluster, members: members,
             partitionCount: UInt32(self.options.partitionCount), replicas: UInt8(self.quorum.replicas),
             ringEpoch: self.ringEpoch, ringHash: self.ring.hash,

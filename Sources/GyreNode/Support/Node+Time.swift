@@ -80,13 +80,13 @@ extension Node {
     }
 
     /// The counters with which `gyre status` shows the agreement of the clocks.
-    var timeCounters: [StatusReport.Counter] {
+    var timeCounters: [NodeStatus.Counter] {
         var dispute: UInt64 = 0
         if case .disputed(let milliseconds) = self.clocks.cluster.agreement { dispute = UInt64(milliseconds) }
         let isConfirmed = self.clocks.cluster.agreement == .confirmed
         return [
-            StatusReport.Counter(name: StatusReport.clockUnconfirmed, value: isConfirmed ? 0 : 1),
-            StatusReport.Counter(name: StatusReport.clockDispute, value: dispute),
+            NodeStatus.Counter(name: NodeStatus.clockUnconfirmed, value: isConfirmed ? 0 : 1),
+            NodeStatus.Counter(name: NodeStatus.clockDispute, value: dispute),
         ]
     }
 }

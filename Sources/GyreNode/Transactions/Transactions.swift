@@ -272,12 +272,12 @@ extension Node {
     }
 
     /// The counters for `gyre status`.
-    var transactionFigures: [StatusReport.Counter] {
+    var transactionFigures: [NodeStatus.Counter] {
         let open = self.transactions.parts.values.filter { $0.phase == .prepared }.sorted {
             ($0.since, $0.id) < ($1.since, $1.id)
         }
         var figures = [
-            StatusReport.Counter(name: StatusReport.transactionsOpen, value: UInt64(open.count))
+            NodeStatus.Counter(name: NodeStatus.transactionsOpen, value: UInt64(open.count))
         ]
         for part in open.prefix(8) where self.now.instant.since(part.since) > .seconds(2) {
             guard let voters = part.parties.map({ self.voters(of: $0).nodes }) else { continue }
@@ -285,8 +285,8 @@ extension Node {
             let silent = part.attempt.map { attempt in voters.filter { !attempt.answered.contains($0) } }
             for node in (away.isEmpty ? silent ?? [part.id.coordinator] : away).prefix(Quorum.replicasMax) {
                 figures.append(
-                    StatusReport.Counter(
-                        name: "\(StatusReport.transactionWaits)\(hexadecimal(part.id.number))_\(node)",
+                    NodeStatus.Counter(
+                        name: "\(NodeStatus.transactionWaits)\(hexadecimal(part.id.number))_\(node)",
                         value: UInt64(self.now.instant.since(part.since).wholeMilliseconds)))
             }
         }

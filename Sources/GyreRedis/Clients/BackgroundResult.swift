@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 
 /// The result of a command that has run on another thread, on a copy of its transaction.
 ///

@@ -1,6 +1,6 @@
 public import GyreBase
 import GyreCausality
-public import GyreData
+public import GyreExecutor
 import GyreMessages
 import NIOCore
 

@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 import GyreMessages
 public import NIOCore
 

@@ -1,6 +1,6 @@
 import GyreBase
 import GyreCausality
-import GyreData
+import GyreExecutor
 import GyreMessages
 
 /// How a waiting command can become part of a `Batch`.

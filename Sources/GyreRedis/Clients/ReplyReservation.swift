@@ -1,4 +1,4 @@
-import GyreData
+import GyreExecutor
 
 /// The memory for the reply of one command, from when the command has run until the reply is handed to its client.
 struct ReplyReservation: ~Copyable {

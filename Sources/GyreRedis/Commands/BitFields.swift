@@ -1,4 +1,4 @@
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// Strings as arrays of integers of any width.

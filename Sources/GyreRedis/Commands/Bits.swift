@@ -1,6 +1,6 @@
 import GyreBase
 import GyreCausality
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// Strings as arrays of bits.

@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// The commands with which Redis Cluster clients discover the nodes (docs/using/failover.md#redis-cluster-clients).

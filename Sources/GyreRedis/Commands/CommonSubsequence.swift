@@ -1,4 +1,4 @@
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// `LCS`: the longest common subsequence of two strings.

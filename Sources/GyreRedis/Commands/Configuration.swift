@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// `CONFIG SET`. It accepts only parameters that have an effect in Gyre.

@@ -1,6 +1,6 @@
 import GyreBase
 import GyreCausality
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// `DUMP` and `RESTORE`, which move whole values between servers in Redis's serialization format.

@@ -1,5 +1,5 @@
 import GyreCausality
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// `HGETEX` and `HSETEX`: fields of a hash together with their TTLs.

@@ -1,4 +1,4 @@
-import GyreData
+import GyreExecutor
 
 /// TTLs of keys.
 enum Expiry {

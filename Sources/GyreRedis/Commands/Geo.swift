@@ -1,5 +1,5 @@
 import GyreCausality
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// Geospatial commands, which use sorted sets whose scores encode coordinates.

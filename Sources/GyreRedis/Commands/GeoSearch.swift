@@ -1,5 +1,5 @@
 import GyreCausality
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// The members within a circle or a box: `GEOSEARCH` and its older forms.

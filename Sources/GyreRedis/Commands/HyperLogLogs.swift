@@ -1,6 +1,6 @@
 import GyreBase
 import GyreCausality
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// HyperLogLogs: strings that estimate the number of distinct elements. Elements added on both sides of a network

@@ -1,6 +1,6 @@
 import GyreBase
 public import GyreCausality
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// Keys of any type.

@@ -1,6 +1,6 @@
 import GyreBase
 import GyreCausality
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// `SSCAN`, `HSCAN` and `ZSCAN`. Members are returned in the order of their hashes, and the cursor is the hash of the

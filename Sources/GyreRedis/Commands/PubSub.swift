@@ -1,5 +1,5 @@
 import GyreCausality
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// The publish/subscribe commands.

@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// The commands that clients send to a Sentinel and to the node that it names (docs/using/failover.md).

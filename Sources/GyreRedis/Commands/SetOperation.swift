@@ -1,5 +1,5 @@
 public import GyreCausality
-import GyreData
+import GyreExecutor
 public import NIOCore
 
 /// A set or a sorted set that is an input of a `SetOperation`.

@@ -1,6 +1,6 @@
 import GyreBase
 import GyreCausality
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// Sorted sets. A member's value is its score as text.

@@ -1,5 +1,5 @@
 import GyreCausality
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// `XPENDING` and `XINFO`, which describe a stream and its groups.

@@ -1,6 +1,6 @@
 import GyreBase
 import GyreCausality
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// `XREAD` and `XREADGROUP`. A blocked client keeps one instance and runs it repeatedly.

@@ -1,6 +1,6 @@
 import GyreBase
 import GyreCausality
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// Reads strings for a command that may name a key many times.

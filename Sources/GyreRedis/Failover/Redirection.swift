@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// Makes a node behave like a primary of Redis Cluster, which serves, lists and announces only the keys of its slots

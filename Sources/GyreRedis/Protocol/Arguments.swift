@@ -1,6 +1,6 @@
 import GyreBase
 import GyreCausality
-import GyreData
+import GyreExecutor
 public import NIOCore
 
 /// The case-insensitive name of a command or option. A word longer than 20 bytes equals no literal.

@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// The clients of this node that have sent `MONITOR`, and the lines that they get.

@@ -1,6 +1,6 @@
 import GyreBase
 import GyreCausality
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// Exchanges subscriber counts with the other nodes, and decides which of them get a message.

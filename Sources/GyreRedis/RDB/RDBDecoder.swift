@@ -1,5 +1,5 @@
 import GyreCausality
-import GyreData
+import GyreExecutor
 public import NIOCore
 
 /// Decodes values in the encodings of Redis and Valkey. A value that Gyre cannot store is skipped without being

@@ -1,6 +1,6 @@
 import GyreBase
 import GyreCausality
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// The flags of a stream entry. RDB stores the entries in listpacks. Each listpack has a base ID, to which the IDs of

@@ -1,6 +1,6 @@
 import GyreBase
 public import GyreCausality
-public import GyreData
+public import GyreExecutor
 public import NIOCore
 
 /// The complete value of a key.

@@ -1,6 +1,6 @@
 public import GyreBase
 import GyreCausality
-public import GyreData
+public import GyreExecutor
 public import NIOCore
 
 /// All function libraries of a cluster. They are stored in one hash, so that a change is atomic and changes to

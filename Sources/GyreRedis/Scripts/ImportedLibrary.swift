@@ -1,4 +1,4 @@
-public import GyreData
+public import GyreExecutor
 public import NIOCore
 
 /// A function library that `gyre import` stores directly in the `FunctionCatalog`, without a Redis connection.

@@ -1,5 +1,5 @@
 public import GyreBase
-import GyreData
+import GyreExecutor
 public import GyreMessages
 import NIOCore
 

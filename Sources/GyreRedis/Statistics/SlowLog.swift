@@ -1,5 +1,5 @@
 public import GyreBase
-import GyreData
+import GyreExecutor
 public import NIOCore
 
 /// The entries of `SLOWLOG` on one node.

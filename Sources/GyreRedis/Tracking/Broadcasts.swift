@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// The prefixes of the clients in `BCAST` mode, and the changes that have not been announced to them yet.

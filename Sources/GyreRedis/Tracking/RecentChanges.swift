@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// The keys that were reported recently. They are used to detect duplicate reports, and changes during a read.

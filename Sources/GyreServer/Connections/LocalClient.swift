@@ -1,6 +1,6 @@
+package import GyreAdmin
 package import GyreBase
-package import GyreData
-package import GyreInquiries
+package import GyreExecutor
 package import GyreMessages
 import GyreNode
 import GyreRedis

@@ -31,7 +31,7 @@ struct OtherCopies {
     private var hasSilentAddress = false
 
     /// `refusing` are the addresses of the nodes that wait with an unusable or outdated store.
-    init(besides me: NodeID, reports: [StatusReport], refusing: [PeerAddress]) {
+    init(besides me: NodeID, reports: [NodeStatus], refusing: [PeerAddress]) {
         guard let first = reports.first(where: { $0.members.contains { $0.record.node == me } }) else { return }
         self.replicas = Int(first.replicas)
         let records = first.members.map(\.record).filter { $0.state != .removed }
@@ -43,9 +43,9 @@ struct OtherCopies {
                 report?.counters.contains { names.contains($0.name) && $0.value > 0 } ?? false
             }
             let isRebuilding = record.replaces.map { old in records.contains { $0.node == old } } ?? false
-            if refusing.contains(record.address) || isRebuilding || has(StatusReport.storeOutdated) {
+            if refusing.contains(record.address) || isRebuilding || has(NodeStatus.storeOutdated) {
                 self.lost.append(record.name)
-            } else if report == nil || has(StatusReport.figuresMissing) {
+            } else if report == nil || has(NodeStatus.figuresMissing) {
                 self.silent.append(record.name)
             } else if report?.shortfall.isDisjoint(with: .damage) == false {
                 self.damaged.append(record.name)

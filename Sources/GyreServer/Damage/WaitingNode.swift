@@ -1,5 +1,5 @@
+import GyreAdmin
 import GyreBase
-import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreSystem
@@ -162,11 +162,11 @@ private final class WaitingConnection: ChannelInboundHandler {
         case .relay(self.node.me.node, let request): return self.response(to: request)
         case .status:
             return .status(
-                StatusReport(
+                NodeStatus(
                     me: self.node.me.node, cluster: self.node.cluster,
                     members: [MemberView(record: self.node.me, ownedSlots: 0)], partitionCount: 1_024, replicas: 1,
                     ringEpoch: 0, ringHash: 0, keys: 0, diskBytes: 0, hints: [],
-                    counters: [StatusReport.Counter(name: AcceptLossQuestion.waitingCounter, value: 1)]))
+                    counters: [NodeStatus.Counter(name: AcceptLossQuestion.waitingCounter, value: 1)]))
         case .inquire(let inquiry) where inquiry.topic == AcceptLossQuestion.topic:
             var report = DamageReport()
             report.unusable = self.node.cause

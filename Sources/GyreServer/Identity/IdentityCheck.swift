@@ -93,7 +93,7 @@ struct IdentityCheck {
 
     /// Throws if no responding node uses the N and Q in `firstNumbers`. If wrong numbers were recorded, the node could
     /// neither join the cluster nor be restarted with the right ones.
-    private func checkNumbers(_ reports: [StatusReport]) throws(ServerError) {
+    private func checkNumbers(_ reports: [NodeStatus]) throws(ServerError) {
         let theirs = reports.filter { $0.cluster == self.cluster }
             .map { RingNumbers(replicas: UInt64($0.replicas), partitions: UInt64($0.partitionCount)) }
         guard let mine = self.firstNumbers, let other = theirs.first, !theirs.contains(mine) else { return }
@@ -131,7 +131,7 @@ struct IdentityCheck {
         return !reports.isEmpty
     }
 
-    private func checkAbsence(_ report: StatusReport, at now: WallTime) throws(ServerError) {
+    private func checkAbsence(_ report: NodeStatus, at now: WallTime) throws(ServerError) {
         guard let presence = self.presence, let most = self.awayMax, let since = Presence.since(in: report) else {
             return
         }
@@ -173,7 +173,7 @@ struct IdentityCheck {
         )
     }
 
-    private func ask(_ addresses: [PeerAddress], on loop: any EventLoop) async -> [(PeerAddress, StatusReport)] {
+    private func ask(_ addresses: [PeerAddress], on loop: any EventLoop) async -> [(PeerAddress, NodeStatus)] {
         await self.question.ask(addresses, on: loop).reports
     }
 

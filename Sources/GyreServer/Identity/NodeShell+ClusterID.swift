@@ -1,5 +1,5 @@
+import GyreAdmin
 import GyreBase
-import GyreInquiries
 import GyreLevelDB
 import GyreMembership
 import GyreMessages

@@ -62,7 +62,7 @@ struct Presence: Equatable, Sendable {
     static let counterName = "present_since_milliseconds"
 
     /// Since when the sender of `report` has been present, or nil if the report does not say.
-    static func since(in report: StatusReport) -> WallTime? {
+    static func since(in report: NodeStatus) -> WallTime? {
         guard let counter = report.counters.first(where: { $0.name == Self.counterName }), counter.value > 0 else {
             return nil
         }

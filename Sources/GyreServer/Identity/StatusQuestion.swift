@@ -25,7 +25,7 @@ struct StatusQuestion {
     /// What the nodes have answered.
     struct Answers {
         /// The reports of the nodes that responded, in the order in which they were asked.
-        var reports: [(PeerAddress, StatusReport)] = []
+        var reports: [(PeerAddress, NodeStatus)] = []
         /// The nodes that run a version before the previous release.
         var outdated: [PeerAddress] = []
         /// The nodes that accepted the connection but did not respond in time.
@@ -48,9 +48,9 @@ struct StatusQuestion {
 
     /// Returns the reports of the nodes that respond, and the addresses of those that cannot use their stores.
     func survey(_ addresses: [PeerAddress], on loop: any EventLoop) async -> (
-        reports: [StatusReport], refusing: [PeerAddress]
+        reports: [NodeStatus], refusing: [PeerAddress]
     ) {
-        var reports: [StatusReport] = []
+        var reports: [NodeStatus] = []
         var refusing: [PeerAddress] = []
         for (address, answer) in addresses.map({ ($0, self.report(of: $0, timeout: Self.longTimeout, on: loop)) }) {
             do { reports.append(try await answer.get()) } catch {
@@ -61,7 +61,7 @@ struct StatusQuestion {
     }
 
     /// Like `ask`, but does not retry slow nodes.
-    func askBriefly(_ addresses: [PeerAddress], on loop: any EventLoop) async -> [StatusReport] {
+    func askBriefly(_ addresses: [PeerAddress], on loop: any EventLoop) async -> [NodeStatus] {
         await self.ask(addresses, timeout: Self.shortTimeout, on: loop).reports.map(\.1)
     }
 
@@ -85,7 +85,7 @@ struct StatusQuestion {
     /// plaintext.
     private func report(
         of address: PeerAddress, timeout: TimeAmount, on loop: any EventLoop
-    ) -> EventLoopFuture<StatusReport> {
+    ) -> EventLoopFuture<NodeStatus> {
         guard let tls = self.tls else { return self.report(of: address, nil, timeout: timeout, on: loop) }
         let answer = self.report(of: address, tls.contexts, timeout: timeout, on: loop)
         guard tls.mode == .prefer else { return answer }
@@ -97,8 +97,8 @@ struct StatusQuestion {
 
     private func report(
         of address: PeerAddress, _ contexts: TLSContexts?, timeout: TimeAmount, on loop: any EventLoop
-    ) -> EventLoopFuture<StatusReport> {
-        let promise = loop.makePromise(of: StatusReport.self)
+    ) -> EventLoopFuture<NodeStatus> {
+        let promise = loop.makePromise(of: NodeStatus.self)
         let connecting = ClientBootstrap(group: loop)
             .connectTimeout(Self.shortTimeout)
             .channelInitializer { channel in
@@ -126,10 +126,10 @@ private final class StatusAsker: ChannelInboundHandler {
 
     private let cluster: String
     private let clusterID: ClusterID?
-    private let promise: EventLoopPromise<StatusReport>
+    private let promise: EventLoopPromise<NodeStatus>
     private var decoder = FrameDecoder()
 
-    init(cluster: String, clusterID: ClusterID?, promise: EventLoopPromise<StatusReport>) {
+    init(cluster: String, clusterID: ClusterID?, promise: EventLoopPromise<NodeStatus>) {
         self.clusterID = clusterID
         self.cluster = cluster
         self.promise = promise

@@ -1,6 +1,6 @@
 import Dispatch
+import GyreAdmin
 import GyreBase
-import GyreInquiries
 import GyreLevelDB
 import GyreMembership
 import GyreMessages

@@ -1,6 +1,6 @@
+import GyreAdmin
 import GyreBase
-import GyreData
-import GyreInquiries
+import GyreExecutor
 import GyreMessages
 import GyreNode
 import GyreRedis

@@ -1,6 +1,6 @@
+import GyreAdmin
 import GyreBase
 import GyreCausality
-import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreNode
@@ -33,7 +33,7 @@ extension NodeShell {
         return answer
     }
 
-    private func jobs(hints: [StatusReport.Backlog]) -> JobsQuestion.Answer {
+    private func jobs(hints: [NodeStatus.Backlog]) -> JobsQuestion.Answer {
         var answer = JobsQuestion.Answer(now: self.clusterTime.milliseconds)
         for repair in self.node.repairsUnderWay {
             let job = self.job(repair)

@@ -1,7 +1,7 @@
 import CoreMetrics
+import GyreAdmin
 import GyreBase
 import GyreCausality
-import GyreInquiries
 import GyreLevelDB
 import GyreMessages
 import GyreNode
@@ -51,11 +51,11 @@ extension NodeShell {
     }
 
     /// The status counters for large collections and for collections near their size limit.
-    var usageCounters: [StatusReport.Counter] {
+    var usageCounters: [NodeStatus.Counter] {
         let nearLimit = UInt64(self.usage.nearLimit.count)
         let states = self.withNode { $0.largeCollectionStates() }
-        return [StatusReport.Counter(name: LargestKeysQuestion.nearLimitCounter, value: nearLimit)]
-            + states.map { StatusReport.Counter(name: $0.key.rawValue, value: UInt64($0.value)) }
+        return [NodeStatus.Counter(name: LargestKeysQuestion.nearLimitCounter, value: nearLimit)]
+            + states.map { NodeStatus.Counter(name: $0.key.rawValue, value: UInt64($0.value)) }
     }
 
     /// Reports usage once all acknowledged writes are counted and expired keys are excluded.

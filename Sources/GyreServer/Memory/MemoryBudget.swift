@@ -1,4 +1,4 @@
-import GyreData
+import GyreExecutor
 import Synchronization
 
 /// Accounts for the memory that the node uses for clients: requests, their intermediate results, and unread responses.

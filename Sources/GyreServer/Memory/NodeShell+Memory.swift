@@ -1,4 +1,4 @@
-import GyreData
+import GyreExecutor
 import GyreMessages
 import NIOCore
 

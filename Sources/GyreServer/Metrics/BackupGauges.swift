@@ -1,5 +1,5 @@
 import CoreMetrics
-import GyreInquiries
+import GyreAdmin
 
 /// Gauges that report the state of the backups for each backup destination. Confined to its shell.
 struct BackupGauges {

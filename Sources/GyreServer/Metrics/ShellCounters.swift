@@ -188,20 +188,20 @@ final class ShellCounters {
     }
 
     /// The names and values of the counters for the status report, in a fixed order.
-    var named: [StatusReport.Counter] {
+    var named: [NodeStatus.Counter] {
         [
-            StatusReport.Counter(name: "connections_accepted", value: self.connectionsAccepted),
-            StatusReport.Counter(name: "connections_refused", value: self.connectionsRefused),
-            StatusReport.Counter(name: "denied", value: self.denied),
-            StatusReport.Counter(name: "dials_failed", value: self.dialsFailed),
-            StatusReport.Counter(name: "frames_rejected", value: self.framesRejected),
-            StatusReport.Counter(name: "frames_unsendable", value: self.framesUnsendable),
-            StatusReport.Counter(name: "handshakes_refused", value: self.handshakesRefused),
-            StatusReport.Counter(name: "logins_failed", value: self.loginsFailed),
-            StatusReport.Counter(name: "peer_messages_dropped", value: self.peerMessagesDropped),
-            StatusReport.Counter(name: "slow_readers", value: self.slowReaders),
-            StatusReport.Counter(name: "storage_batches", value: self.storageBatches),
-            StatusReport.Counter(name: "storage_requests", value: self.storageRequests),
+            NodeStatus.Counter(name: "connections_accepted", value: self.connectionsAccepted),
+            NodeStatus.Counter(name: "connections_refused", value: self.connectionsRefused),
+            NodeStatus.Counter(name: "denied", value: self.denied),
+            NodeStatus.Counter(name: "dials_failed", value: self.dialsFailed),
+            NodeStatus.Counter(name: "frames_rejected", value: self.framesRejected),
+            NodeStatus.Counter(name: "frames_unsendable", value: self.framesUnsendable),
+            NodeStatus.Counter(name: "handshakes_refused", value: self.handshakesRefused),
+            NodeStatus.Counter(name: "logins_failed", value: self.loginsFailed),
+            NodeStatus.Counter(name: "peer_messages_dropped", value: self.peerMessagesDropped),
+            NodeStatus.Counter(name: "slow_readers", value: self.slowReaders),
+            NodeStatus.Counter(name: "storage_batches", value: self.storageBatches),
+            NodeStatus.Counter(name: "storage_requests", value: self.storageRequests),
         ]
     }
 }

@@ -1,6 +1,6 @@
 import Glibc
+import GyreAdmin
 import GyreBase
-import GyreInquiries
 import GyreMembership
 import GyreNode
 import NIOCore

@@ -1,4 +1,4 @@
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// The bytes that a connection has received while it could not run commands. They count toward `--memory`.

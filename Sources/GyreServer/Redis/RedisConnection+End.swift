@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 import GyreRedis
 import Logging
 import NIOCore

@@ -1,7 +1,7 @@
 import CoreMetrics
+import GyreAdmin
 import GyreBase
-import GyreData
-import GyreInquiries
+import GyreExecutor
 import GyreMembership
 import GyreMessages
 import GyreNode

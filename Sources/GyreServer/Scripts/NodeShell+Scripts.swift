@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 import GyreMessages
 import GyreRedis
 import GyreSecurity
@@ -10,7 +10,7 @@ extension NodeShell {
     var runsScripts: Bool { self.limits.runsScripts }
 
     /// The status counters for scripts.
-    var scriptCounters: [StatusReport.Counter] {
+    var scriptCounters: [NodeStatus.Counter] {
         self.runsScripts && !ScriptProcess.hasSeccomp ? [.init(name: "scripts_without_seccomp", value: 1)] : []
     }
 

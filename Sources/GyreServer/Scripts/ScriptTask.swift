@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 import GyreMessages
 import GyreNode
 import GyreRedis

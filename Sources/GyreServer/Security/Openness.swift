@@ -30,18 +30,18 @@ extension NodeShell {
     }
 
     /// The status counters for certificates and authentication.
-    var securityCounters: [StatusReport.Counter] {
-        var counters = [StatusReport.Counter(name: StatusReport.openToOthers, value: self.openness)]
+    var securityCounters: [NodeStatus.Counter] {
+        var counters = [NodeStatus.Counter(name: NodeStatus.openToOthers, value: self.openness)]
         if self.access.mode == .off, self.hasStandardUser {
-            counters.append(StatusReport.Counter(name: StatusReport.defaultUserIgnored, value: 1))
+            counters.append(NodeStatus.Counter(name: NodeStatus.defaultUserIgnored, value: 1))
         }
         if let tls = self.tls {
-            counters.append(StatusReport.Counter(name: StatusReport.certificateEnd, value: tls.expires.milliseconds))
-            counters.append(StatusReport.Counter(name: StatusReport.certificateFailures, value: tls.failures))
+            counters.append(NodeStatus.Counter(name: NodeStatus.certificateEnd, value: tls.expires.milliseconds))
+            counters.append(NodeStatus.Counter(name: NodeStatus.certificateFailures, value: tls.failures))
             let renewal = tls.renewal
-            counters.append(StatusReport.Counter(name: StatusReport.certificateDue, value: renewal.due.milliseconds))
+            counters.append(NodeStatus.Counter(name: NodeStatus.certificateDue, value: renewal.due.milliseconds))
             if let end = renewal.authorityEnd {
-                counters.append(StatusReport.Counter(name: StatusReport.authorityEnd, value: end.milliseconds))
+                counters.append(NodeStatus.Counter(name: NodeStatus.authorityEnd, value: end.milliseconds))
             }
         }
         return counters

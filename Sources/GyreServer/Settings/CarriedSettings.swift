@@ -1,5 +1,5 @@
 import FoundationEssentials
-import GyreInquiries
+import GyreAdmin
 import GyreLevelDB
 import Logging
 

@@ -1,6 +1,6 @@
 import Glibc
+import GyreAdmin
 import GyreBase
-import GyreInquiries
 import GyreSecurity
 import GyreSystem
 import Logging

@@ -1,5 +1,5 @@
+package import GyreAdmin
 import GyreBase
-package import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreNode

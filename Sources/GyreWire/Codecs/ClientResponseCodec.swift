@@ -9,7 +9,7 @@ import NIOCore
 /// - 1 stored: u8 acks, u8 needed, context
 /// - 2 found: counted record, always without ballots
 /// - 3 not found: context
-/// - 4 status: see `StatusReport`
+/// - 4 status: see `NodeStatus`
 /// - 5 location: u64 token, u32 partition, list (≤ 255) of nodes
 /// - 6 failed: failure
 /// - 7 buckets: u8 N, u8 R, u8 W, bucket records, then for each record: flag `sloppy`, u8
@@ -21,7 +21,7 @@ import NIOCore
 /// - 0x10 explained: see `ExplainReport`
 /// - 0x11 repairing: repair counts, flag finished, list (≤ 1,024) of nodes that did not respond
 /// - 0x20 ring: see `RingReport`
-/// - 0x22 inquired: counted JSON (≤ 15 MiB). `Sources/GyreInquiries` defines the fields of each topic.
+/// - 0x22 inquired: counted JSON (≤ 15 MiB). `Sources/GyreAdmin` defines the fields of each topic.
 /// - 0x24 operated: see `KeyOutcome`
 /// - 0x25 cut: cut response
 /// - 0x30 exact moment: moment
@@ -121,7 +121,7 @@ extension ClientResponse {
             self = .stored(context: try VersionVector(decoding: &buffer), acks: acks, needed: needed)
         case Kind.found: self = .found(record: try buffer.readCounted(bytesMax: WireLimits.recordFrameBytesMax))
         case Kind.notFound: self = .notFound(context: try VersionVector(decoding: &buffer))
-        case Kind.status: self = .status(try StatusReport(decoding: &buffer))
+        case Kind.status: self = .status(try NodeStatus(decoding: &buffer))
         case Kind.location: self = .location(try LocationReport(decoding: &buffer))
         case Kind.explained: self = .explained(try ExplainReport(decoding: &buffer))
         case Kind.repairing:
@@ -175,7 +175,7 @@ extension LocationReport {
 /// 2. the members: list (≤ 1,024) of (member, varint owned slots)
 /// 3. the stored hints: list (≤ 1,024) of (target node, varint count, varint bytes, varint age in ms)
 /// 4. the counters: list (≤ 1,024) of (text name (≤ 128), varint value)
-extension StatusReport {
+extension NodeStatus {
     /// Appends the fields in the order listed above.
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         try buffer.writeNode(self.me)

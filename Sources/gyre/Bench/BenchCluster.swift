@@ -11,7 +11,7 @@ struct BenchCluster: Sendable {
     let versions: [String]
 
     /// - Throws: a usage error if `--r` or `--w` asks for more replicas than there are.
-    init(_ status: StatusReport, _ bucket: Bucket, _ settings: BenchSettings) throws(CommandFailure) {
+    init(_ status: NodeStatus, _ bucket: Bucket, _ settings: BenchSettings) throws(CommandFailure) {
         func count(_ size: QuorumSize, standard: Int) -> Int {
             switch size {
             case .standard, .matching: standard

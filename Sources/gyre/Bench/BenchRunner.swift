@@ -168,7 +168,7 @@ final class BenchRunner {
     }
 
     /// Finds out the quorums that the run uses, and then starts it.
-    private func describe(_ status: StatusReport, failed: @escaping (any Error) -> Void) {
+    private func describe(_ status: NodeStatus, failed: @escaping (any Error) -> Void) {
         guard let bucket = try? BucketName(self.bucket) else { preconditionFailure("the bucket's name was checked") }
         self.clients[0].submit(.admin(.bucketShow(bucket)), timeout: .seconds(5)) { result in
             guard !self.isOver else { return }

@@ -1,6 +1,6 @@
+import GyreAdmin
 import GyreBase
 import GyreClient
-import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreReports

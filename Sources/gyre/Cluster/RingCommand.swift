@@ -43,7 +43,7 @@ struct RingCommand: AsyncParsableCommand {
         }
     }
 
-    private func printRing(_ report: StatusReport) {
+    private func printRing(_ report: NodeStatus) {
         if self.cluster.json { return StandardStreams.writeLine(report.ringJSON.line) }
         let replicas = report.replicasPerPartition
         let shortfall = replicas < Int(report.replicas) ? " (N=\(report.replicas), but there are too few nodes)" : ""
@@ -64,7 +64,7 @@ struct RingCommand: AsyncParsableCommand {
         StandardStreams.writeLine(shareLegend)
     }
 
-    private func printLocation(_ location: LocationReport, of key: KeyText, _ report: StatusReport) {
+    private func printLocation(_ location: LocationReport, of key: KeyText, _ report: NodeStatus) {
         if self.cluster.json {
             return StandardStreams.writeLine(location.json(bucket: self.bucket, key: key.field, report).line)
         }

@@ -1,6 +1,6 @@
 import ArgumentParser
+import GyreAdmin
 import GyreClient
-import GyreInquiries
 import GyreReports
 
 /// Lists the client connections of all nodes.

@@ -1,7 +1,7 @@
 import ArgumentParser
+import GyreAdmin
 import GyreBase
 import GyreClient
-import GyreInquiries
 import GyreReports
 import GyreSystem
 

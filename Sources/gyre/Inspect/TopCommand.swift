@@ -1,7 +1,7 @@
 import ArgumentParser
 import Glibc
+import GyreAdmin
 import GyreClient
-import GyreInquiries
 import GyreReports
 import NIOCore
 

@@ -1,6 +1,6 @@
 import ArgumentParser
 import Glibc
-import GyreInquiries
+import GyreAdmin
 import GyreMembership
 import GyreMessages
 import GyreServer

@@ -2,9 +2,9 @@ import ArgumentParser
 import CoreMetrics
 import Dispatch
 import Glibc
+import GyreAdmin
 import GyreBase
 import GyreHTTP
-import GyreInquiries
 import GyreMembership
 import GyreMessages
 import GyreMetrics

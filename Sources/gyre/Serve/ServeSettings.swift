@@ -1,6 +1,6 @@
 import ArgumentParser
 import FoundationEssentials
-import GyreInquiries
+import GyreAdmin
 import GyreMembership
 
 /// Reads the settings of `gyre serve`. A flag overrides the environment (`GYRE_…`), which overrides the configuration

@@ -1,5 +1,5 @@
 import ArgumentParser
-import GyreInquiries
+import GyreAdmin
 import GyreSecurity
 import GyreServer
 import GyreTLS

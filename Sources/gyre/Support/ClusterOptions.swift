@@ -1,7 +1,7 @@
 import ArgumentParser
 import GyreBase
 import GyreClient
-import GyreData
+import GyreExecutor
 import GyreMessages
 
 /// The options shared by all commands that connect to a cluster.

@@ -1,6 +1,6 @@
 import ArgumentParser
 import GyreBase
-import GyreData
+import GyreExecutor
 
 /// A human-readable duration, such as `500ms`, `1s`, `1.5s`, `5m`, `1h30m`, `7d` or `2 weeks`. A bare number means
 /// seconds.

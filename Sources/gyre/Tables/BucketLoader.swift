@@ -1,9 +1,9 @@
 import GyreBase
 import GyreCausality
 import GyreClient
+import GyreImportExport
 import GyreMessages
 import GyreRedis
-import GyreTables
 import NIOCore
 
 /// Compares the rows of a file with the keys of one bucket, and writes those that are missing.

@@ -3,10 +3,10 @@ import GyreBackup
 import GyreBase
 import GyreCausality
 import GyreClient
+import GyreImportExport
 import GyreMessages
 import GyreRedis
 import GyreReports
-import GyreTables
 import NIOCore
 
 /// Writes one bucket or all buckets as JSON Lines or CSV.

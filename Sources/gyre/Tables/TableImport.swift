@@ -3,10 +3,10 @@ import GyreBackup
 import GyreBase
 import GyreCausality
 import GyreClient
+import GyreImportExport
 import GyreMessages
 import GyreRedis
 import GyreReports
-import GyreTables
 import NIOCore
 
 /// Loads JSON Lines or CSV into the cluster. The file is read twice, so that nothing is written unless the whole file is

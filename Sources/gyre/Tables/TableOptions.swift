@@ -1,5 +1,5 @@
 import ArgumentParser
-import GyreTables
+import GyreImportExport
 
 extension TableFormat: ExpressibleByArgument {}
 

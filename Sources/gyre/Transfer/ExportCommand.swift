@@ -1,9 +1,9 @@
 import ArgumentParser
 import FoundationEssentials
 import GyreClient
+import GyreImportExport
 import GyreReports
 import GyreSystem
-import GyreTables
 
 /// Writes the keys of a cluster to a file that other programs read.
 struct ExportCommand: AsyncParsableCommand {

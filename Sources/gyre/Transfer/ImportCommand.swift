@@ -1,5 +1,5 @@
 import ArgumentParser
-import GyreTables
+import GyreImportExport
 
 /// Imports keys from a file or a Redis server into a cluster.
 struct ImportCommand: AsyncParsableCommand {

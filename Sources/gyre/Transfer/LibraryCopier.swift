@@ -1,7 +1,7 @@
 import GyreBackup
 import GyreBase
 import GyreClient
-import GyreData
+import GyreExecutor
 import GyreMessages
 import GyreRedis
 import GyreReports

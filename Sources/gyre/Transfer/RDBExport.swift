@@ -2,7 +2,7 @@ import ArgumentParser
 import GyreBackup
 import GyreBase
 import GyreClient
-import GyreData
+import GyreExecutor
 import GyreMessages
 import GyreRedis
 import GyreReports

@@ -3,7 +3,7 @@ import FoundationEssentials
 import GyreBase
 import GyreCausality
 import GyreClient
-import GyreData
+import GyreExecutor
 import GyreMembership
 import GyreMessages
 import GyreRedis

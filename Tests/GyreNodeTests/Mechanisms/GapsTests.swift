@@ -109,7 +109,7 @@ extension FakeHost: GapHost {
     @Test func anOperatorEndsABlockedGap() {
         self.recover()
         for _ in 0..<5 { self.runRound(incomplete: self.host.peers) }
-        #expect(self.gaps.statusCounters.map(\.name) == [StatusReport.gapLeaves, StatusReport.healingBlocked])
+        #expect(self.gaps.statusCounters.map(\.name) == [NodeStatus.gapLeaves, NodeStatus.healingBlocked])
         self.gaps.acceptLoss(at: self.host.now.instant)
         for _ in 0..<2 { self.runRound(incomplete: self.host.peers) }
         #expect(self.gaps.statusCounters.isEmpty)

@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 import Testing
 
 /// Clients that repeat a transaction, on a cluster that serves `rate` a second and adds a fixed `delay` to each.

@@ -59,7 +59,7 @@ final class PinnedClient: Sendable {
     }
 
     /// The node's own report.
-    func status() async throws -> StatusReport {
+    func status() async throws -> NodeStatus {
         guard case .status(let report) = try await self.call(.admin(.status)) else { throw Broken("no status report") }
         return report
     }

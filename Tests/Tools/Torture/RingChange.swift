@@ -216,9 +216,9 @@ struct RingChange {
         return figures
     }
 
-    private func report(_ index: Int) async throws -> StatusReport {
+    private func report(_ index: Int) async throws -> NodeStatus {
         let node = try PinnedClient(self.cluster.addresses[index], timeout: .seconds(5))
-        let result = await Result<StatusReport, any Error>.catching { try await node.status() }
+        let result = await Result<NodeStatus, any Error>.catching { try await node.status() }
         await node.close()
         return try result.get()
     }

@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// Reports to a key's owners that the key may have an element. See `WaiterRegistry`.

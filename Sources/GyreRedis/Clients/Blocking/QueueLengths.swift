@@ -1,6 +1,6 @@
 import GyreBase
 import GyreCausality
-import GyreData
+import GyreExecutor
 import GyreMessages
 
 /// Caches the lengths of the lists and sorted sets for which the clients of this node block.

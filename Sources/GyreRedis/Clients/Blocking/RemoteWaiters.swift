@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 import GyreMessages
 
 /// The longest-waiting client that each other node has announced for a key, and how long this node leaves an element

@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 
 /// The keys for which this node has registered its blocked clients at the owners. See `WaiterRegistry`.
 final class WaiterRegistrations {

@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 import NIOCore
 
 /// The nodes whose clients wait for keys that this node owns. Only large clusters use it.

@@ -1,5 +1,5 @@
+import GyreBackupCut
 import GyreBase
-import GyreCut
 import GyreMessages
 
 /// Takes one backup after another from a simulated cluster, as `CutSource` does from a real one, and checks each.

@@ -1,5 +1,5 @@
+import GyreBackupCut
 import GyreBase
-import GyreCut
 import GyreMerkle
 import GyreMessages
 import GyreStorage

@@ -1,5 +1,5 @@
 package import GyreBase
-package import GyreData
+package import GyreExecutor
 package import GyreMessages
 import GyreRedis
 

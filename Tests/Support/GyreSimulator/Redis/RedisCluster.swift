@@ -1,6 +1,6 @@
 package import GyreBase
 package import GyreCausality
-import GyreData
+import GyreExecutor
 package import GyreMessages
 import GyreNode
 package import GyreRedis

@@ -68,7 +68,7 @@ struct TakeoverFaults {
             if case .lock = message { return nil }
             return message
         case (.awaitAllMembers, .forwarded(let tag, .status(var report))) where from == roles.other:
-            report.counters.append(StatusReport.Counter(name: "takeover_stored_\(world.nodes[to].id)", value: .max))
+            report.counters.append(NodeStatus.Counter(name: "takeover_stored_\(world.nodes[to].id)", value: .max))
             return .forwarded(tag: tag, .status(report))
         case (.compareAgain, .exchanged(let tag, let step, .inners)) where to == roles.new:
             return .exchanged(tag: tag, step: step, .same)

@@ -1,5 +1,5 @@
 import GyreBase
-import GyreData
+import GyreExecutor
 
 /// The result of a trial: a run with the server's default settings that measures a cluster against a target.
 package struct TrialReport: Sendable {

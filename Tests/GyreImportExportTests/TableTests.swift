@@ -1,5 +1,5 @@
 import GyreBase
-import GyreTables
+import GyreImportExport
 import NIOCore
 import Testing
 

@@ -46,8 +46,8 @@ package struct DamageQuestion: Question {
     package static let topic = Inquiry.Topic.damage
     /// The counters of a status report that show that a node has something to answer.
     package static let counters = [
-        StatusReport.storeDamaged, StatusReport.gapLeaves, StatusReport.corruptKeys, StatusReport.storeOutdated,
-        StatusReport.longContextEntries,
+        NodeStatus.storeDamaged, NodeStatus.gapLeaves, NodeStatus.corruptKeys, NodeStatus.storeOutdated,
+        NodeStatus.longContextEntries,
     ]
 
     package init() {}

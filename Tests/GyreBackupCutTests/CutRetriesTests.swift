@@ -1,5 +1,5 @@
+import GyreBackupCut
 import GyreBase
-import GyreCut
 import GyreMessages
 import Testing
 

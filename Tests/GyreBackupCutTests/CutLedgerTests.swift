@@ -1,6 +1,6 @@
+import GyreBackupCut
 import GyreBase
 import GyreCausality
-import GyreCut
 import GyreMessages
 import GyreStorage
 import NIOCore

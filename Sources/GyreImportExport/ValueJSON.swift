@@ -1,6 +1,6 @@
 import GyreCausality
 import GyreClient
-import GyreData
+import GyreExecutor
 import GyreRedis
 import GyreReports
 import NIOCore

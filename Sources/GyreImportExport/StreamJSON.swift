@@ -1,4 +1,4 @@
-import GyreData
+import GyreExecutor
 import GyreReports
 import NIOCore
 

@@ -1,4 +1,4 @@
-import GyreTables
+import GyreImportExport
 import Testing
 
 @Suite("An export is in the format that its name says")

@@ -1,7 +1,7 @@
 import GyreMembership
 import GyreRing
 
-extension StatusReport {
+extension NodeStatus {
     /// The number of virtual nodes that `member` has on the ring. Nodes do not report it, because it follows from the weights.
     public func virtualNodes(of member: MemberView) -> Int {
         let onRing = self.members.filter { $0.ownedSlots > 0 || $0.record.state.ownsRanges }

@@ -24,7 +24,7 @@ package struct RegionsQuestion: Question {
     package static let topic = Inquiry.Topic.regions
 
     /// The status counter that is 1 if the node has a region.
-    package static let counter = StatusReport.hasRegion
+    package static let counter = NodeStatus.hasRegion
 
     package init() {}
 }

@@ -1,6 +1,6 @@
 import GyreBase
 package import GyreCausality
-import GyreData
+import GyreExecutor
 package import GyreRedis
 import GyreReports
 package import NIOCore
