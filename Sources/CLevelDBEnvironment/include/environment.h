@@ -1,5 +1,5 @@
-#ifndef CLEVELLOG_H
-#define CLEVELLOG_H
+#ifndef GYRE_ENVIRONMENT_H
+#define GYRE_ENVIRONMENT_H
 
 #include <stdbool.h>
 #include <stddef.h>
