@@ -2,7 +2,9 @@
 #include <arpa/inet.h>
 #include <strings.h>
 
-#include "interpreter.h"
+#include "functions.h"
+#include "libraries.h"
+#include "messages.h"
 
 // In the registry: the globals of a library, and while it is loaded its functions.
 static const char globals_key[] = "library", functions_key[] = "functions";

@@ -4,7 +4,9 @@
 #include <stdlib.h>
 #include <time.h>
 
-#include "interpreter.h"
+#include "libraries.h"
+#include "messages.h"
+#include "replies.h"
 #include "packing.h"
 
 int luaopen_cjson(lua_State *state);
@@ -12,7 +14,7 @@ int luaopen_bit(lua_State *state);
 
 enum { JSON_DEPTH_MAX = 1000 };
 
-struct run gyre_run;
+static void (*note_foreign_memory)(void);
 
 // The library `redis`.
 
@@ -207,7 +209,7 @@ static int encode_json(lua_State *state) {
 }
 
 static int keep_buffer(lua_State *state) {
-    gyre_note_foreign_memory();
+    note_foreign_memory();
     return call_guarded(state);
 }
 
@@ -313,7 +315,8 @@ static int missing_global(lua_State *state) {
     return luaL_error(state, "Script attempted to access nonexistent global variable '%s'", lua_tostring(state, 2));
 }
 
-void gyre_open_libraries(lua_State *state, const char *redis_version) {
+void gyre_open_libraries(lua_State *state, const char *redis_version, void (*on_foreign_memory)(void)) {
+    note_foreign_memory = on_foreign_memory;
     static const luaL_Reg libraries[] = {
         {"_G", open_base}, {"string", open_string}, {"table", luaopen_table}, {"math", open_math}, {"os", open_clock},
         {"cjson", open_json}, {"bit", open_bit}, {"cmsgpack", gyre_open_cmsgpack}, {"struct", gyre_open_struct}, {NULL, NULL}};

@@ -2,7 +2,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#include "interpreter.h"
+#include "messages.h"
+#include "replies.h"
 
 enum { DEPTH_MAX = 128 };
 

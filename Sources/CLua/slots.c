@@ -7,7 +7,7 @@
 #include <ucontext.h>
 #include <unistd.h>
 
-#include "interpreter.h"
+#include "slots.h"
 
 // A script that overflows a small stack ends the process, and then runs again alone, on the first stack.
 enum { FIRST_STACK_BYTES = 8 << 20, OTHER_STACK_BYTES = 512 << 10, GUARD_BYTES = 1 << 20 };
@@ -20,6 +20,8 @@ struct slot {
     struct run run;
     int32_t random_state[RANDOM_STATE_WORDS];
 };
+
+struct run gyre_run;
 
 static struct slot slots[gyre_script_slot_count];
 static ucontext_t scheduler;
@@ -52,7 +54,6 @@ void gyre_resume(uint32_t slot) {
         slots[current].run = gyre_run;
         gyre_run = slots[slot].run;
         setstate((char *)slots[slot].random_state);
-        gyre_switch_state(current, slot);
         current = slot;
     }
     if (swapcontext(&scheduler, &slots[slot].context)) _exit(1);

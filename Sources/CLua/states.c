@@ -5,7 +5,11 @@
 // arena, the state of a waiting script is kept as a copy too.
 #include <stdlib.h>
 
-#include "interpreter.h"
+#include "functions.h"
+#include "libraries.h"
+#include "messages.h"
+#include "replies.h"
+#include "states.h"
 
 enum { ARENA_BYTES = 4 << 20, KEPT_MAX = 512, KEPT_BYTES_MAX = 16 << 20 };
 
@@ -83,10 +87,12 @@ static lua_State *restore(const struct snapshot *snapshot) {
     return state;
 }
 
+static void note_foreign_memory(void) { heap.has_spilled = true; }
+
 void gyre_prepare_states(const char *redis_version) {
     arena = checked(malloc(ARENA_BYTES));
     state = lua_newstate(allocate, NULL);
-    gyre_open_libraries(state, redis_version);
+    gyre_open_libraries(state, redis_version, note_foreign_memory);
     gyre_open_functions(state);
     lua_gc(state, LUA_GCCOLLECT, 0);
     blank = take_snapshot();
@@ -142,8 +148,6 @@ void gyre_switch_state(uint32_t from, uint32_t to) {
     saved_live -= heap.live;
     if (heap.is_running) memcpy(arena, saved[to].bytes, heap.used);
 }
-
-void gyre_note_foreign_memory(void) { heap.has_spilled = true; }
 
 size_t gyre_drop_state(void) {
     if (heap.has_spilled) lua_close(state);

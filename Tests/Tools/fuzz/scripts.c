@@ -1,7 +1,11 @@
 // For libFuzzer: the C code of script processes that reads users' bytes. The first byte chooses what reads the others.
 #include <stdlib.h>
 
-#include "interpreter.h"
+#include "libraries.h"
+#include "messages.h"
+#include "replies.h"
+
+struct run gyre_run;
 
 // In place of the node. Every command gets the input as its reply, and every byte of a message is looked at.
 static struct word input;
@@ -20,7 +24,7 @@ void gyre_add_bytes(const void *bytes, size_t count) {
 }
 void gyre_end_word(void) {}
 void gyre_add_number(double number) {}
-void gyre_note_foreign_memory(void) {}
+static void note_foreign_memory(void) {}
 struct word gyre_ask(enum gyre_script_kind kind, uint32_t value) { return input; }
 
 static void *allocate(void *context, void *old, size_t old_count, size_t count) {
@@ -53,7 +57,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t count) {
     input = (struct word){(const char *)bytes + 1, count - 1};
     gyre_run = (struct run){.client_version = 2 + (*bytes & 1), .version = 2 + (*bytes >> 1 & 1)};
     state = lua_newstate(allocate, NULL);
-    gyre_open_libraries(state, "7.4.0");
+    gyre_open_libraries(state, "7.4.0", note_foreign_memory);
     lua_pushcfunction(state, run_script);
     if (luaL_loadstring(state, scripts[(*bytes >> 2) % (sizeof scripts / sizeof *scripts)])) abort();
     if (lua_pcall(state, 1, 0, 0)) gyre_add_error(state, "ERR ");
