@@ -4,7 +4,7 @@ import PackageDescription
 // One arrow in `docs/ARCHITECTURE.md` is one entry in `dependencies` below; `TidyTests` compares the imports
 // of every file with the same picture.
 
-/// Set by `Tests/long/20-fuzz`: instruments every module and adds the fuzz target, which no other build needs.
+/// Set by `Tests/long/fuzz`: instruments every module and adds the fuzz target, which no other build needs.
 let isFuzzing = Context.environment["GYRE_FUZZ"] == "1"
 
 let settings: [SwiftSetting] =

@@ -7,7 +7,7 @@ import NIOCore
 import SwimWorld
 import Testing
 
-/// The promises of the protocol in clusters of many sizes. `Tests/long/40-membership` measures the same at full size.
+/// The promises of the protocol in clusters of many sizes. `Tests/long/membership` measures the same at full size.
 @Suite struct SwimTests {
     @Test(arguments: [(5, UInt64(0)), (5, 50), (10, 50), (40, 50)])
     func aDeathIsKnownEverywhereInTime(count: Int, lossPerMille: UInt64) throws {

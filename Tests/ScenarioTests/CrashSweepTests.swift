@@ -2,7 +2,7 @@ import GyreSimulator
 import TestSize
 import Testing
 
-/// `Tests/long/90-simulate` sweeps whole deliveries and repairs in the release binary; here is shown that a sweep can fail.
+/// `Tests/long/simulate` sweeps whole deliveries and repairs in the release binary; here is shown that a sweep can fail.
 @Suite struct ACrashAtEveryStep {
     /// What c keeps for d cannot go home, because nobody hears c.
     private static let stuck = """

@@ -1,7 +1,7 @@
 import GyreSimulator
 import Testing
 
-/// Step 30-simulate runs the backup workload under faults in the release binary.
+/// Step simulate-seeds runs the backup workload under faults in the release binary.
 @Suite struct BackupWorkload {
     @Test func everyBackupIsConsistentWithoutFaults() throws {
         var options = try SimulationOptions(seed: 1, nodes: 3, virtualSeconds: 1, faults: [])

@@ -3,7 +3,7 @@ import GyreSimulator
 import TestSize
 import Testing
 
-/// Cluster IDs on simulated nodes. Step 30-simulate runs every scenario in the release binary.
+/// Cluster IDs on simulated nodes. Step simulate-seeds runs every scenario in the release binary.
 @Suite struct ClusterIDs {
     @Test func keepClustersApartThatSwapAddresses() throws {
         let options = try SimulationOptions(seed: 12, virtualSeconds: 6, faults: [.addresses])

@@ -2,7 +2,7 @@ import GyreSimulator
 import TestSize
 import Testing
 
-/// Step 34-simulate-large runs all trials and larger clusters in the release binary.
+/// Step simulate-large runs all trials and larger clusters in the release binary.
 @Suite struct LargeClusters {
     @Test func moreThanSevenNodesConverge() throws {
         let result = Simulation.run(try SimulationOptions(seed: 0, nodes: 8, virtualSeconds: 1, faults: []))

@@ -1,7 +1,7 @@
 import GyreSimulator
 import Testing
 
-/// Step 32-known-faults runs the files in `Schedules` in the release binary.
+/// Step known-faults runs the files in `Schedules` in the release binary.
 @Suite struct Schedules {
     @Test func aHeldMessageArrivesOnlyWhenItIsReleased() throws {
         let schedule = try Schedule(

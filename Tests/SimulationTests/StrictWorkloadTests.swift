@@ -2,7 +2,7 @@ import GyreBase
 import GyreSimulator
 import Testing
 
-/// Step 30-simulate runs the strict workload on more seeds and cluster sizes in the release binary.
+/// Step simulate-seeds runs the strict workload on more seeds and cluster sizes in the release binary.
 @Suite struct StrictWorkload {
     private func options(seed: UInt64, faults: Set<FaultClass>) throws -> SimulationOptions {
         var options = try SimulationOptions(seed: seed, nodes: 3, virtualSeconds: 2, faults: faults)

@@ -2,7 +2,7 @@ import GyreBase
 import GyreSimulator
 import Testing
 
-/// The formats of simulated nodes. Step 30-simulate runs more upgrades in the release binary.
+/// The formats of simulated nodes. Step simulate-seeds runs more upgrades in the release binary.
 @Suite struct Formats {
     @Test(arguments: UInt64(0)..<4)
     func areTheCurrentOneByDefault(seed: UInt64) throws {
@@ -30,7 +30,7 @@ import Testing
     }
 }
 
-/// Step 33-simulate-regions uses the release binary, which does not check exclusive access to memory.
+/// Step simulate-regions uses the release binary, which does not check exclusive access to memory.
 @Suite struct RegionRuns {
     @Test func completeInADebugBuild() throws {
         var options = try SimulationOptions(seed: 0, nodes: 1, virtualSeconds: 5, faults: [])

@@ -1,4 +1,4 @@
-"""Uses the package `gyre_api`, which openapi-python-client has generated from a node's description. For Tests/long/72-openapi."""
+"""Uses the package `gyre_api`, which openapi-python-client has generated from a node's description. For Tests/long/openapi."""
 
 import io
 import sys

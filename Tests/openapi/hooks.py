@@ -1,4 +1,4 @@
-"""Adapts schemathesis to Gyre, for Tests/long/72-openapi."""
+"""Adapts schemathesis to Gyre, for Tests/long/openapi."""
 
 import json
 import re

@@ -8,6 +8,9 @@ declare -A directory_of=()
 declare -A group=()
 declare -A lane=()
 declare -A packages_of=()
+# Steps with a lower number start first.
+declare -A priority=()
+readonly default_priority=50
 # The names of the steps that each step depends on.
 declare -A after=()
 ci_steps=()
@@ -24,38 +27,48 @@ read_header() {
         case $line in
             '# group: '*) group[$1]=${line#*: } ;;
             '# lane: '*) lane[$1]=${line#*: } ;;
+            '# priority: '*) priority[$1]=${line#*: } ;;
             '# after: '*) after[$1]+=" ${line#*: }" ;;
             '# packages: '*) packages_of[$1]+=" ${line#*: }" ;;
             *)
                 # A mistyped line would be taken for a comment.
                 [[ ! $line =~ ^#\ *[A-Za-z]+: ]] ||
-                    fail "$2 has the line '$line'; it can have '# group: ', '# lane: ', '# after: ' and '# packages: '"
+                    fail "$2 has the line '$line'; it can have '# group: ', '# lane: ', '# priority: ', '# after: ' and '# packages: '"
                 ;;
         esac
     done <"$2"
 }
 
-# Prints the steps among the other arguments that the word $1 stands for. For example, `test` is 20-test-sockets and 24-test-units.
+# Prints the steps among the other arguments that the word $1 stands for. For example, `test` includes test-sockets and test-units.
 steps_called() {
     local name
     for name in "${@:2}"; do
-        if [[ $name == "$1" || ${name#??-} == "$1" || ${name#??-} == "$1"-* ]]; then echo "$name"; fi
+        if [[ $name == "$1" || $name == "$1"-* ]]; then echo "$name"; fi
     done
+}
+
+# Prints the given steps in the order in which they should start.
+by_priority() {
+    local name
+    for name in "$@"; do echo "${priority[$name]-$default_priority} $name"; done |
+        LC_ALL=C sort --key=1,1n --key=2 | cut --delimiter=' ' --fields=2
 }
 
 find_steps() {
     local file directory name
     shopt -s nullglob
     for file in Tests/{steps,long}/*[!~]; do
-        [[ -x $file && ${file##*/} == [0-9][0-9]-* ]] || fail "$file is not a step; a step is an executable file named NN-name"
-        file_of[${file##*/}]=$file
-        read_header "${file##*/}" "$file"
+        [[ -x $file ]] || fail "$file is not a step, because it is not executable"
+        name=${file##*/}
+        if [[ $file == Tests/long/* ]]; then name=long-$name; fi
+        file_of[$name]=$file
+        read_header "$name" "$file"
     done
     for file in Tests/integration/test_*.py; do fail "no step would run $file; move it into a subdirectory"; done
     for directory in Tests/integration/*/; do
         [[ -n $(find "$directory" -name 'test_*.py' -print -quit) ]] || continue
         directory=${directory%/}
-        name=40-pytest-${directory##*/}
+        name=pytest-${directory##*/}
         file_of[$name]=Tests/runner/pytest-directory
         # shellcheck disable=SC2034 # scheduler.sh reads it.
         directory_of[$name]=$directory
@@ -72,6 +85,7 @@ resolve_header() {
     is_group "${group[$name]-}" || fail "$name needs a line '# group: ' with one of: $group_names"
     [[ ${lane[$name]-} =~ ^(nodes|compute|alone)$ ]] || fail "$name needs a line '# lane: ' with one of: nodes compute alone"
     [[ ${group[$name]} != timed || ${lane[$name]} == alone ]] || fail "$name is timed, so it needs the line '# lane: alone'"
+    [[ ${priority[$name]-0} =~ ^[0-9]+$ ]] || fail "the priority of $name must be a number"
     after[$name]=
     for word in $words; do
         found=$(steps_called "$word" "${ci_steps[@]}")
@@ -83,7 +97,7 @@ resolve_header() {
 load_steps() {
     local name builds
     find_steps
-    for name in $(printf '%s\n' "${!file_of[@]}" | LC_ALL=C sort); do
+    for name in $(by_priority "${!file_of[@]}"); do
         if [[ ${file_of[$name]} == Tests/long/* ]]; then long_steps+=("$name"); else ci_steps+=("$name"); fi
     done
     for name in "${ci_steps[@]}"; do resolve_header "$name"; done
@@ -114,7 +128,7 @@ select_word() {
     local found name
     found=$(steps_in_group "$1")
     found=${found:-$(steps_called "$1" "${ci_steps[@]}")}
-    found=${found:-$(steps_called "$1" "${long_steps[@]}")}
+    found=${found:-$(steps_called "long-${1#long-}" "${long_steps[@]}")}
     [[ -n $found ]] || fail "there is no group or step '$1'; see Tests/run --list"
     for name in $found; do select_steps "$name"; done
 }
@@ -125,5 +139,5 @@ select_dependencies() {
     for ((index = 0; index < ${#steps[@]}; index++)); do
         for name in ${after[${steps[index]}]}; do select_steps "$name"; done
     done
-    mapfile -t steps < <(printf '%s\n' "${steps[@]}" | LC_ALL=C sort)
+    mapfile -t steps < <(by_priority "${steps[@]}")
 }

@@ -6,7 +6,7 @@ import GyreStorage
 import TestSize
 import Testing
 
-/// Tests/long/45-merging runs so many times as many seeds.
+/// Tests/long/merging runs so many times as many seeds.
 private let scale = ProcessInfo.processInfo.environment["TWIN_SCALE"].flatMap { UInt64($0) } ?? 1
 
 @Suite("Merged records show what the twin shows")

@@ -1,6 +1,6 @@
 import Glibc
 
-/// How much work the tests do. CI runs them short. `Tests/long/24-long-tests` sets `LONG_TESTS=1` and runs them in full.
+/// How much work the tests do. CI runs them short. `Tests/long/tests` sets `LONG_TESTS=1` and runs them in full.
 ///
 /// A test that cannot be shortened has the trait `.enabled(if: TestSize.isLong)`.
 package enum TestSize {

@@ -4,7 +4,7 @@ import GyreMembership
 import GyreRing
 import SwimWorld
 
-/// Measures the membership protocol at sizes and times that are too long for a test (Tests/long/40-membership).
+/// Measures the membership protocol at sizes and times that are too long for a test (Tests/long/membership).
 @main
 struct Swim {
     static func main() {

@@ -1,4 +1,4 @@
-// Feeds libFuzzer's bytes to every decoder of the wire. Run by Tests/long/20-fuzz; see docs/internals/wire.md.
+// Feeds libFuzzer's bytes to every decoder of the wire. Run by Tests/long/fuzz; see docs/internals/wire.md.
 
 import NIOCore
 import WireChecks

@@ -1,4 +1,4 @@
-"""The responses of an unhealthy cluster match the OpenAPI description. Tests/long/72-openapi covers a healthy one."""
+"""The responses of an unhealthy cluster match the OpenAPI description. Tests/long/openapi covers a healthy one."""
 
 import json
 import re

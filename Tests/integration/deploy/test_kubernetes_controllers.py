@@ -1,4 +1,4 @@
-"""The shipped manifests under Kubernetes' own controllers. Tests/long/79-kubernetes installs them and sets KUBERNETES_PROGRAMS."""
+"""The shipped manifests under Kubernetes' own controllers. Tests/long/kubernetes installs them and sets KUBERNETES_PROGRAMS."""
 
 import contextlib
 import itertools

@@ -1,4 +1,4 @@
-"""The programs of earlier releases, which Tests/long/50-rolling-upgrade builds."""
+"""The programs of earlier releases, which Tests/long/rolling-upgrade builds."""
 
 import os
 
@@ -7,7 +7,7 @@ import pytest
 
 def program(variable):
     if not os.environ.get(variable):
-        pytest.skip(f"needs {variable}; run by Tests/long/50-rolling-upgrade")
+        pytest.skip(f"needs {variable}; run by Tests/long/rolling-upgrade")
     return os.path.abspath(os.environ[variable])
 
 

@@ -1,7 +1,7 @@
 /// A bug that is deliberately injected at the boundary between a node and its simulated world. It is passed as an
 /// option, and is never a global.
 ///
-/// The CI step `32-known-faults` requires that each bug is caught (docs/internals/testing.md).
+/// The CI step `known-faults` requires that each bug is caught (docs/internals/testing.md).
 ///
 /// Some injected bugs only approximate the mistake that they stand for, because the node enforces the rule internally:
 ///
