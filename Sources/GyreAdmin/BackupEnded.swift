@@ -1,14 +1,13 @@
-package import GyreMessages
+import GyreMessages
 
 /// Tells a node that a backup is complete. The node stores the latest such notice on disk, with a timestamp in cluster
 /// time.
 package struct BackupEnded: Question, Hashable {
-    /// Confirms that the node has stored the notice on disk.
-    package struct Answer: Codable, Sendable {
-        package init() {}
-    }
+    package typealias Answer = Acknowledgment
 
-    package static let topic = Inquiry.Topic.backupEnded
+    package static let topic: UInt8 = 6
+    package var use: RequestUse { RequestUse("backup", needs: .everywhere(.read)) }
+
     /// The maximum length of `path` in bytes.
     package static let pathBytesMax = 4_096
 

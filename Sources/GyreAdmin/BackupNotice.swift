@@ -1,4 +1,4 @@
-package import GyreMessages
+import GyreMessages
 
 /// A notice that `gyre backup` sends to each node to report on a run, or to acquire the lease of its destination.
 package struct BackupNotice: Question, Hashable {
@@ -37,7 +37,9 @@ package struct BackupNotice: Question, Hashable {
         package init() {}
     }
 
-    package static let topic = Inquiry.Topic.backupNotice
+    package static let topic: UInt8 = 28
+    package var use: RequestUse { RequestUse("backup", needs: .everywhere(.read)) }
+
     /// A lease expires, and a run counts as interrupted, this long after the run's last notice.
     package static let leaseMilliseconds: UInt64 = 15_000
     /// The longest `destination`, in bytes.

@@ -1,4 +1,4 @@
-package import GyreMessages
+import GyreMessages
 
 /// Asks a node what it knows about the backups of its cluster.
 package struct BackupsQuestion: Question {
@@ -13,10 +13,8 @@ package struct BackupsQuestion: Question {
         }
     }
 
-    package static let topic = Inquiry.Topic.backups
-    /// The name of a status counter that is present if the node has recorded a backup. Only such nodes need to be
-    /// asked.
-    package static let counter = "backups_recorded"
+    package static let topic: UInt8 = 29
+    package var use: RequestUse { RequestUse("status", needs: .status) }
 
     package init() {}
 }
@@ -25,7 +23,8 @@ package struct BackupsQuestion: Question {
 package struct BackupExchange: Question {
     package typealias Answer = BackupLedger
 
-    package static let topic = Inquiry.Topic.backupExchange
+    package static let topic: UInt8 = 30
+    package var use: RequestUse { RequestUse("backup") }
 
     /// The sender's ledger.
     package let ledger: BackupLedger

@@ -48,7 +48,9 @@ package struct ConnectionsQuestion: Question {
         }
     }
 
-    package static let topic = Inquiry.Topic.connections
+    package static let topic: UInt8 = 4
+    package var use: RequestUse { RequestUse("connections") }
+
     /// The maximum number of connections that a node lists, so that they fit into one answer.
     package static let countMax = 12_000
 

@@ -43,25 +43,26 @@ package struct DamageReport: Codable, Hashable, Sendable {
 package struct DamageQuestion: Question {
     package typealias Answer = DamageReport
 
-    package static let topic = Inquiry.Topic.damage
-    /// The counters of a status report that show that a node has something to answer.
-    package static let counters = [
-        NodeStatus.storeDamaged, NodeStatus.gapLeaves, NodeStatus.corruptKeys, NodeStatus.storeOutdated,
-        NodeStatus.longContextEntries,
-    ]
+    package static let topic: UInt8 = 31
+    package var use: RequestUse { RequestUse("status") }
 
     package init() {}
+
+    /// Whether the node that has sent `status` has something to answer.
+    package static func concerns(_ status: NodeStatus) -> Bool {
+        !status.damage.shortfall.isDisjoint(with: [.damagedFile, .lostRecords, .outdated]) || status.longContext != nil
+    }
 }
 
 /// Makes a node continue with the copies that remain. It answers with what it was missing.
 package struct AcceptLossQuestion: Question {
     package typealias Answer = DamageReport
 
-    package static let topic = Inquiry.Topic.acceptLoss
+    package static let topic: UInt8 = 32
+    package var use: RequestUse { RequestUse("repair --accept-loss", .change) }
+
     /// The name of the only client that a node with an unusable store admits. Any other would send it requests for keys.
     package static let clientName = "gyre repair --accept-loss"
-    /// The counter that is 1 in the status of such a node.
-    package static let waitingCounter = "store_unusable"
 
     package init() {}
 }

@@ -1,4 +1,4 @@
-package import GyreMessages
+import GyreMessages
 
 /// Asks a node that is not yet in a cluster which conditions prevent it from forming a new cluster.
 package struct FoundingQuestion: Question {
@@ -18,9 +18,8 @@ package struct FoundingQuestion: Question {
         package var isWaiting: Bool { !self.seeds.isEmpty || self.foundersMin != nil }
     }
 
-    package static let topic = Inquiry.Topic.founding
-    /// The counter of a status report that is 1 while the node waits. Only such nodes need to be asked.
-    package static let counter = "waits_for_founders"
+    package static let topic: UInt8 = 11
+    package var use: RequestUse { RequestUse("status", needs: .status) }
 
     package init() {}
 }

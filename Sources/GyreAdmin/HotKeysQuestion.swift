@@ -1,4 +1,4 @@
-package import GyreMessages
+import GyreMessages
 
 /// Asks a node which keys its clients have requested most often in the last few seconds.
 package struct HotKeysQuestion: Question {
@@ -31,7 +31,9 @@ package struct HotKeysQuestion: Question {
         }
     }
 
-    package static let topic = Inquiry.Topic.hotKeys
+    package static let topic: UInt8 = 3
+    package var use: RequestUse { RequestUse("top") }
+
     /// The maximum number of keys that a node lists.
     package static let countMax = 200
 

@@ -1,4 +1,4 @@
-package import GyreMessages
+import GyreMessages
 
 /// A long-running task in a cluster.
 package struct Job: Codable, Hashable, Sendable {
@@ -91,7 +91,8 @@ package struct JobsQuestion: Question {
         package init(now: UInt64) { self.now = now }
     }
 
-    package static let topic = Inquiry.Topic.jobs
+    package static let topic: UInt8 = 5
+    package var use: RequestUse { RequestUse("jobs", needs: .everywhere(.list)) }
 
     /// If set, only the repair with this ID is reported, even if it has ended.
     package let repair: UInt64?

@@ -1,4 +1,4 @@
-package import GyreMessages
+import GyreMessages
 
 /// Asks a node for the largest keys in the partitions that it owns.
 package struct LargestKeysQuestion: Question {
@@ -37,9 +37,8 @@ package struct LargestKeysQuestion: Question {
     package static let countMax = 100
     /// The percentage of its size limit at which a collection counts as near the limit.
     package static let nearLimitPercent = 80
-    /// The status counter of collections that are near their limit. Only one owner of each collection counts it.
-    package static let nearLimitCounter = "collections_near_limit"
-    package static var topic: Inquiry.Topic { .largestKeys }
+    package static let topic: UInt8 = 2
+    package var use: RequestUse { RequestUse("top") }
 
     /// The number of keys to list.
     package let count: Int

@@ -1,12 +1,11 @@
-package import GyreMessages
+import GyreMessages
 
 /// Asks a node which members and seeds it cannot connect to, and why.
 package struct LinksQuestion: Question {
     package typealias Answer = [LinkFault]
 
-    package static let topic = Inquiry.Topic.links
-    /// The status counter that holds the number of the node's `LinkFault`s. Only nodes with a fault need to be asked.
-    package static let counter = "links_failed"
+    package static let topic: UInt8 = 10
+    package var use: RequestUse { RequestUse("status", needs: .status) }
 
     package init() {}
 }

@@ -7,25 +7,46 @@ import NIOCore
     import Foundation
 #endif
 
-/// The body of an `Inquiry`, with the type of its answer.
+/// An administrative request, with the type of its answer.
 ///
-/// Both are sent as JSON, so that nodes and commands of different versions understand each other. Any new field must be
-/// optional.
+/// Both are sent as JSON, so that nodes and commands of different versions understand each other. A field that the
+/// previous release does not send must be optional.
 package protocol Question: Codable, Sendable {
     /// What one node answers.
     associatedtype Answer: Codable, Sendable
-    /// The topic under which the question is sent.
-    static var topic: Inquiry.Topic { get }
+    /// Identifies the type on the wire. Never renumber, and never reuse the retired topics 16 and 23 to 27.
+    static var topic: UInt8 { get }
+    var use: RequestUse { get }
+    /// Extracts the answer from a response of `Node`. Only a `NodeQuestion` implements this.
+    static func answer(fromNode response: ClientResponse) -> Answer?
+}
+
+/// A question that `Node` answers, which receives it as a typed request.
+package protocol NodeQuestion: Question {
+    var nodeRequest: AdminRequest { get }
+}
+
+/// The answer to a question that returns nothing.
+package struct Acknowledgment: Codable, Sendable {
+    package init() {}
 }
 
 extension Question {
+    package static func answer(fromNode response: ClientResponse) -> Answer? { nil }
+
     /// Reads the body of an inquiry.
     package init(_ inquiry: Inquiry) throws(Failure) { self = try decoded(inquiry.body) }
 
     /// This question, wrapped in a request.
     package var request: AdminRequest {
         get throws(Failure) {
-            .inquire(Inquiry(topic: Self.topic, body: try encoded(self, bytesMax: Inquiry.bodyBytesMax)))
+            var inquiry = Inquiry(topic: Self.topic, body: try encoded(self, bytesMax: Inquiry.bodyBytesMax))
+            switch self.use.kind {
+            case .change, .write: inquiry.effect = .repeatableChange
+            case .singleChange: inquiry.effect = .singleChange
+            case .view, .read, .secrets: inquiry.effect = .none
+            }
+            return .inquire(inquiry)
         }
     }
 
@@ -36,12 +57,14 @@ extension Question {
         }
     }
 
-    /// Decodes the answer in `response`, or throws its failure.
+    /// Returns the answer in a response of a server process or of `Node`, or throws its failure.
     package static func answer(in response: ClientResponse) throws(Failure) -> Answer {
         switch response {
         case .inquired(let body): return try decoded(body)
         case .failed(let failure): throw failure
-        default: throw .badRequest("the node sent an unexpected response")
+        default:
+            guard let answer = Self.answer(fromNode: response) else { throw .unexpectedResponse }
+            return answer
         }
     }
 }
@@ -50,7 +73,7 @@ private func encoded(_ value: some Encodable, bytesMax: Int) throws(Failure) -> 
     guard let data = try? JSONEncoder().encode(value) else {
         throw .badRequest("the message cannot be encoded because it contains a number that is not finite")
     }
-    guard data.count <= bytesMax else { throw .tooLarge(limit: UInt64(bytesMax)) }
+    guard data.count <= bytesMax else { throw .tooLarge(.messageBytes, bytesMax) }
     return ByteBuffer(bytes: data)
 }
 

@@ -21,10 +21,8 @@ package struct RegionsQuestion: Question {
         package var removal: RemovalCause? { self.removalCode.map { RemovalCause(rawValue: $0) ?? .removed } }
     }
 
-    package static let topic = Inquiry.Topic.regions
-
-    /// The status counter that is 1 if the node has a region.
-    package static let counter = NodeStatus.hasRegion
+    package static let topic: UInt8 = 22
+    package var use: RequestUse { RequestUse("status", needs: .status) }
 
     package init() {}
 }

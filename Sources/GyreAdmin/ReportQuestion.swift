@@ -1,4 +1,4 @@
-package import GyreMessages
+import GyreMessages
 
 /// Asks for a node's part of a bug report. The answer never contains secrets, keys or values.
 package struct ReportQuestion: Question {
@@ -38,7 +38,8 @@ package struct ReportQuestion: Question {
         }
     }
 
-    package static let topic = Inquiry.Topic.report
+    package static let topic: UInt8 = 9
+    package var use: RequestUse { RequestUse("report") }
 
     package init() {}
 }

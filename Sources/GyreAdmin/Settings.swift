@@ -1,4 +1,4 @@
-package import GyreMessages
+import GyreMessages
 
 /// One setting of `gyre serve`, as it is in force on a node.
 package struct Setting: Codable, Hashable, Sendable {
@@ -30,7 +30,8 @@ package struct SettingsQuestion: Question {
         package init(settings: [Setting]) { self.settings = settings }
     }
 
-    package static let topic = Inquiry.Topic.settings
+    package static let topic: UInt8 = 7
+    package var use: RequestUse { RequestUse("settings") }
 
     package init() {}
 }
@@ -92,7 +93,8 @@ package struct SettingsChange: Question {
         }
     }
 
-    package static let topic = Inquiry.Topic.changeSettings
+    package static let topic: UInt8 = 8
+    package var use: RequestUse { RequestUse("settings set", .change, subject: .answerer, change: self.text) }
 
     /// The changes. Each setting may appear only once.
     package var items: [Item]

@@ -1,4 +1,4 @@
-package import GyreMessages
+import GyreMessages
 
 /// Asks a node for the number and size of each bucket's keys in the partitions that it owns.
 package struct UsageQuestion: Question {
@@ -30,7 +30,8 @@ package struct UsageQuestion: Question {
 
     /// The maximum number of buckets that are listed by name.
     package static let bucketsMax = 1_024
-    package static var topic: Inquiry.Topic { .usage }
+    package static let topic: UInt8 = 1
+    package var use: RequestUse { RequestUse("usage", needs: .everywhere(.list)) }
 
     /// The partitions to count; nil for all.
     package let partitions: [Int]?

@@ -1,4 +1,4 @@
-package import GyreMessages
+import GyreMessages
 package import NIOCore
 
 #if canImport(FoundationEssentials)
@@ -21,7 +21,8 @@ package struct UserTable: Question {
         package var encoded: ByteBuffer { ByteBuffer(bytes: self.records) }
     }
 
-    package static let topic = Inquiry.Topic.userTable
+    package static let topic: UInt8 = 20
+    package var use: RequestUse { RequestUse("backup users", .secrets) }
 
     package init() {}
 }
@@ -48,7 +49,8 @@ package struct KnownUsers: Question {
         }
     }
 
-    package static let topic = Inquiry.Topic.knownUsers
+    package static let topic: UInt8 = 21
+    package var use: RequestUse { RequestUse("user list") }
 
     package init() {}
 }

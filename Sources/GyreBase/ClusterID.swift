@@ -27,3 +27,6 @@ public struct ClusterID: Hashable, Comparable, Sendable, CustomStringConvertible
     /// Numerical order. Of two proposed IDs, the larger one is kept.
     public static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
+
+/// The standard library then encodes the raw value, and refuses zero.
+extension ClusterID: RawRepresentable, Codable {}

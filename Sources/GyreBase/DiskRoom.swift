@@ -17,7 +17,7 @@ public enum DiskNeed: UInt8, Comparable, Sendable {
 ///
 /// A completely full disk can neither delete nor compact. The node therefore keeps a reserve, with one part for
 /// compaction and a working part for writes that free space.
-public struct DiskRoom: Hashable, Sendable {
+public struct DiskRoom: Codable, Hashable, Sendable {
     /// LevelDB makes no table smaller than 1 MiB.
     private static let tableBytesRange: ClosedRange<UInt64> = 1 << 20...8 << 20
     private static let workingBytesRange: ClosedRange<UInt64> = 16 << 20...128 << 20

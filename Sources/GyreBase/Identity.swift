@@ -1,5 +1,5 @@
 /// A point in the 64-bit space that keys and virtual nodes are hashed to (Dynamo §4.2).
-public struct Token: Hashable, Comparable, Sendable, CustomStringConvertible {
+public struct Token: Codable, Hashable, Comparable, Sendable, CustomStringConvertible {
     // swift-format-ignore: NoLeadingUnderscores
     /// The hash function that `Set` and `Dictionary` call.
     public func _rawHashValue(seed: Int) -> Int { tableHash(self.rawValue, seed: seed) }
@@ -21,7 +21,7 @@ public struct Token: Hashable, Comparable, Sendable, CustomStringConvertible {
 /// The identity of a node. It lasts as long as the data directory, and does not depend on the node's address.
 ///
 /// It is chosen at random when the data directory is created, and is never zero. Safe to use from any thread.
-public struct NodeID: Hashable, Comparable, Sendable, CustomStringConvertible {
+public struct NodeID: Codable, Hashable, Comparable, Sendable, CustomStringConvertible {
     /// The identity, 1 to 2^64 − 1.
     public let rawValue: UInt64
 

@@ -82,7 +82,7 @@ public struct TimeSpan: Hashable, Comparable, Sendable {
 ///
 /// Wall clocks never determine which write replaces which (docs/ARCHITECTURE.md). They provide timestamps and expiry
 /// times (TTL).
-public struct WallTime: Hashable, Comparable, Sendable {
+public struct WallTime: Codable, Hashable, Comparable, Sendable {
     /// Milliseconds since the epoch.
     public let milliseconds: UInt64
 

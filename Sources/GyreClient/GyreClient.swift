@@ -375,7 +375,7 @@ public final class GyreClient: Sendable {
             return (siblings.context, siblings.versions)
         case .notFound(let context): return (context, [])
         case .stored, .status, .location, .explained, .repairing, .buckets, .ring, .listed, .cut, .moment,
-            .cleared, .access, .inquired, .operated, .failed:
+            .cleared, .access, .inquired, .operated, .takeoverView, .done, .failed:
             throw Self.unexpectedResponse
         }
     }

@@ -40,7 +40,7 @@ public struct BucketName: Hashable, Comparable, Sendable {
 }
 
 /// What a get returns when a key has several siblings.
-public enum SiblingRule: UInt8, Hashable, Sendable {
+public enum SiblingRule: UInt8, Codable, Hashable, Sendable {
     // On the wire and on disk; never renumber.
     /// All siblings (`conflicts=siblings`).
     case showAll = 1
@@ -98,7 +98,7 @@ public struct BucketProperties: Hashable, Sendable {
 }
 
 /// One property to be set, or unset with `standard` or nil.
-public enum BucketChange: Hashable, Sendable {
+public enum BucketChange: Codable, Hashable, Sendable {
     /// N. A node refuses any value other than the cluster's N.
     case replicas(UInt8)
     /// R.
@@ -124,7 +124,7 @@ public enum BucketChange: Hashable, Sendable {
 }
 
 /// The records of some buckets, and the defaults for properties that are not set.
-public struct BucketReport: Hashable, Sendable {
+public struct BucketReport: Codable, Hashable, Sendable {
     /// The R and W that a bucket has unless its properties set them.
     public func standardQuorums(of bucket: ByteBuffer) -> (reads: Int, writes: Int) {
         let replicas = Int(self.replicas)

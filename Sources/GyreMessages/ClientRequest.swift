@@ -242,7 +242,10 @@ public indirect enum WriteRequest: Hashable, Sendable {
     }
 }
 
-/// An administrative request about the cluster or about one object.
+/// A request other than a read, a write or a listing.
+///
+/// The cases up to `strictRedis` are the inputs of `Node` for administrative commands. Clients send those as questions,
+/// in `inquire`.
 public enum AdminRequest: Hashable, Sendable {
     /// Returns this node's view of the members, and its own statistics.
     case status
@@ -264,20 +267,34 @@ public enum AdminRequest: Hashable, Sendable {
     case bucketSet(BucketName, [BucketChange])
     /// Reports or changes the ring.
     case ring(RingRequest)
+    /// Views or changes users, permissions or the access mode.
+    case access(AccessRequest)
+    /// Links or removes a region.
+    case changeRegions(RegionChange)
+    /// Waits until every region has received all writes made in any region before the request. It also waits for the
+    /// writes made during that delivery.
+    case regionBarrier
+    /// Turns `strict-redis` on or off for the cluster.
+    case strictRedis(isOn: Bool)
+
+    /// Returns the encoded `KeyCounts` of a bucket.
+    case keyCounts(ByteBuffer)
+    /// Returns an encoded `FeedPage`.
+    case changes(FeedRequest)
+    /// Asks a member what it knows about dead nodes and their successors.
+    case takeoverView
     /// Returns a `Moment` that covers everything written in the cluster so far. A node answers another node only for
     /// itself, and gives its future writes timestamps later than `after`. The previous release does not know `isExact`.
     case moment(after: HybridTime?, isExact: Bool = false)
     /// Delete a page of the keys that a bucket had at a moment.
     case clear(ClearRequest)
-    /// Views or changes users, permissions or the access mode.
-    case access(AccessRequest)
-    /// Authenticates the connection as this user. The connection handler answers it, and `Node` refuses it.
+    /// Authenticates the connection as this user.
     case login(UserName, secret: ByteBuffer)
-    /// Commits a client's transaction. The connection handler runs it, and `Node` refuses it.
+    /// Commits a client's transaction.
     case transact(ClientCommit)
-    /// Changes a counter or a collection. The executor runs it, and `Node` refuses it.
+    /// Changes a counter or a collection.
     case operate(KeyOperationRequest)
-    /// A question to the server process. The process answers it, and `Node` refuses it.
+    /// A question to the server process.
     case inquire(Inquiry)
     /// Take a consistent cut for a backup, or read a view of one.
     case cut(CutRequest)
@@ -320,7 +337,6 @@ public enum ClientRequest: Hashable, Sendable {
         switch self {
         case .write(let write): write.name
         case .get(let get): get.name
-        case .admin(.locate(let name)), .admin(.explain(let name)): name
         case .admin(.operate(let request)): request.name
         case .list, .admin: nil
         }

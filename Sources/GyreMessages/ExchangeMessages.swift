@@ -78,7 +78,7 @@ public enum ExchangeAnswer: Hashable, Sendable {
 }
 
 /// The options of `gyre repair`.
-public struct RepairRequest: Hashable, Sendable {
+public struct RepairRequest: Codable, Hashable, Sendable {
     /// The ID of the repair, chosen at random by the client that starts it.
     public var id: UInt64
     /// Limits the repair to this partition.
@@ -103,7 +103,7 @@ public struct RepairRequest: Hashable, Sendable {
 }
 
 /// The progress of one node's part of a repair, or of all parts together.
-public struct RepairCounts: Hashable, Sendable {
+public struct RepairCounts: Codable, Hashable, Sendable {
     /// The number of planned comparisons. Each covers one partition on two owners.
     public var planned: UInt64 = 0
     /// The number of completed comparisons.
@@ -180,7 +180,7 @@ public enum RepairMessage: Hashable, Sendable {
 }
 
 /// What one node knows about one object, for `gyre explain`.
-public struct Inspection: Hashable, Sendable {
+public struct Inspection: Codable, Hashable, Sendable {
     /// The canonical record without its values; empty when there is none.
     public var heads: ByteBuffer
     /// The digest of the record; zero when there is none.
@@ -205,9 +205,9 @@ public struct Inspection: Hashable, Sendable {
 }
 
 /// The response to `explain`: the state of an object on every node that is involved with it.
-public struct ExplainReport: Hashable, Sendable {
+public struct ExplainReport: Codable, Hashable, Sendable {
     /// The state of the object on one node.
-    public struct Entry: Hashable, Sendable {
+    public struct Entry: Codable, Hashable, Sendable {
         public let node: NodeID
         /// The node's index among the owners, from 0; nil for a node that only stores hints.
         public let place: UInt8?

@@ -9,8 +9,8 @@ public enum Failure: Error, Hashable, Sendable {
     case unknown(needed: UInt8, got: UInt8)
     /// A limit of the node was reached; try again later.
     case overloaded
-    /// Something exceeds a limit, in bytes or in siblings.
-    case tooLarge(limit: UInt64)
+    /// Something exceeds a limit, whose value is given.
+    case tooLarge(Limit, Int)
     /// The deadline passed; a write may yet take effect.
     case timeout
     /// The request is invalid. The reason is human-readable, and no code may depend on it.
@@ -70,7 +70,7 @@ extension Failure {
 
     /// Whether the operation conflicted with another request, so that it should release its locks and start again.
     ///
-    /// This includes `exists`, because `lockBusy` and `conflict` are encoded as `exists` on the wire.
+    /// This includes `exists`, which the previous release sends for both causes.
     public var isRetryableConflict: Bool { self == .lockBusy || self == .conflict || self == .exists }
 }
 
@@ -85,7 +85,7 @@ extension Failure {
         case .unknown(let needed, let got):
             "\(got) of \(needed) required replicas acknowledged the write; it may still take effect"
         case .overloaded: "a node is overloaded"
-        case .tooLarge(let limit): "the request exceeds the limit of \(limit)"
+        case .tooLarge(let limit, let value): "the request exceeds the limit of \(value) \(limit.unit)"
         case .timeout: "the request timed out"
         case .badRequest(let reason), .denied(let reason): reason
         case .notMember: "a node is not an active member of the cluster"

@@ -30,11 +30,6 @@ public struct KeyCounts: Hashable, Sendable {
         (self.ring, self.needed, self.owners, self.counts) = (ring, needed, owners, counts)
     }
 
-    /// The request for the key counts of `bucket`.
-    public static func request(for bucket: ByteBuffer) -> AdminRequest {
-        .inquire(Inquiry(topic: .keyCounts, body: bucket))
-    }
-
     /// The encoding: ring (8 bytes), R (1), a varint count of owners, the owners (8 each), and varint Q. Each partition
     /// then has a varint that is 0 for nil, or else its key count plus one. If the partition has keys, its mark (8)
     /// follows.

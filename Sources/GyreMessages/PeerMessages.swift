@@ -118,8 +118,8 @@ public enum PeerMessage: Hashable, Sendable {
     indirect case strictness(StrictnessMessage)
     /// Gossip about users and the access mode.
     indirect case access(AccessMessage)
-    /// A message that a client has published, to be delivered to the receiver's subscribers.
-    indirect case published(channel: ByteBuffer, message: ByteBuffer)
+    /// A message for the receiver's Redis layer.
+    indirect case redis(RedisMessage)
     /// The state of the ring and of any ring change.
     indirect case ring(RingMessage)
     /// List a page of the locally stored objects. Answered by `listed`.
@@ -258,5 +258,15 @@ public enum HelloReply: Hashable, Sendable {
     /// Like `welcome`, with all fields of `Welcome`.
     case welcomeWithID(Welcome)
     /// The connection is refused. The human-readable reason names the mismatch.
-    case refused(reason: String)
+    case refused(reason: String, cause: RefusalCause = .other)
+}
+
+/// Why a handshake was refused, as far as the refused side acts on it.
+public enum RefusalCause: Hashable, Sendable {
+    case other
+    /// A `SettingsRefusal`: the refused node has reached a cluster of which it cannot be a member.
+    case settings
+    case twin(TwinRefusal)
+    /// The node cannot use its store, and waits instead of serving.
+    case unusableStore
 }

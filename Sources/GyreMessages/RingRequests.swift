@@ -82,46 +82,7 @@ public struct RingReport: Hashable, Sendable {
     }
 }
 
-extension NodeStatus {
-    /// The counter that holds the N with which the answering node was started. It is present only if N was set
-    /// explicitly.
-    public static let replicasSetting = "setting_replicas"
-    /// Like `replicasSetting`, for R.
-    public static let readsSetting = "setting_reads"
-    /// Like `replicasSetting`, for W.
-    public static let writesSetting = "setting_writes"
-    /// The counter that holds the smallest W of any bucket and member that the node knows.
-    public static let smallestWrites = "smallest_writes"
-
-    /// The counter that holds the bytes per second that the node has fetched in the last 10 seconds.
-    public static let transferRate = "transfer_recent_bytes_per_second"
-    /// The counter that holds the seconds that the node's fetches still need at their recent pace. It is absent if they
-    /// have made no progress in the last 10 seconds.
-    public static let transferSecondsLeft = "transfer_seconds_left"
-    /// The counter that holds the disk space that the node lacks for its fetches. It is present only while they are
-    /// paused for that reason.
-    public static let transferBytesLacking = "transfer_bytes_lacking"
-    /// The counter of the comparisons that the rebuild of a lost disk still needs. It is absent at other times.
-    public static let rebuildComparisons = "rebuild_comparisons_left"
-    /// The counter that is 1 while `gyre can-stop --wait` runs for the node. It is absent at other times.
-    public static let stopping = "stopping"
-    /// The prefix of a counter whose name ends with the ID of a member that the node cannot send requests to.
-    public static let unreachablePrefix = "unreachable_"
-
-    /// The value of the counter `name`; nil if the report does not have it.
-    public func counter(_ name: String) -> UInt64? { self.counters.first { $0.name == name }?.value }
-
-    /// The free space on the node's disk; nil if the node does not report it.
-    public var room: DiskRoom? {
-        guard let free = self.counter(Self.diskFree), let size = self.counter(Self.diskSize) else { return nil }
-        return DiskRoom(freeBytes: free, sizeBytes: size)
-    }
-
-    /// The value of one of the three setting counters; nil if the node uses the default.
-    public func setting(_ name: String) -> Int? { self.counter(name).map { Int(clamping: $0) } }
-}
-
-/// On the wire, by type:
+/// Nodes forward ring requests to each other. On the wire, by type:
 ///
 /// - 1 report
 /// - 2 join: node

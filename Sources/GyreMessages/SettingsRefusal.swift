@@ -4,8 +4,7 @@ public import GyreMembership
 /// Why a node refuses the handshake of another: they belong to different clusters, partition the ring differently, or
 /// one cannot read the other's disk format.
 ///
-/// Both nodes log the reason. The fixed prefix of the text tells the refused node that it has reached a cluster of
-/// which it is not a member.
+/// Both nodes log the reason.
 public struct SettingsRefusal: Hashable, Sendable {
     private static let beginning = "settings differ: "
 
@@ -51,7 +50,4 @@ public struct SettingsRefusal: Hashable, Sendable {
 
     /// Creates a refusal for any other difference.
     public init(difference: String) { self.reason = Self.beginning + difference }
-
-    /// Whether `reason` is the text of a `SettingsRefusal`.
-    public static func isOne(_ reason: String) -> Bool { reason.hasPrefix(Self.beginning) }
 }

@@ -30,6 +30,9 @@ public struct Welcome: Hashable, Sendable {
 }
 
 extension Hello {
+    /// Whether messages to the sender must be translated for the previous release.
+    public var isOfPreviousRelease: Bool { self.protocolVersion < FormatVersion.current.rawValue }
+
     /// The reason for refusing a node or client that is older than the previous release; nil for any other.
     public var versionObjection: String? {
         guard self.protocolVersion < FormatVersion.previous.rawValue else { return nil }
@@ -39,6 +42,9 @@ extension Hello {
 }
 
 extension Welcome {
+    /// Whether messages on the connection must be translated for the previous release.
+    public var isOfPreviousRelease: Bool { self.protocolVersion < FormatVersion.current.rawValue }
+
     /// Why this program cannot talk to the accepting node, as a predicate with a remedy; nil if it can.
     public var versionObjection: String? {
         let format = FormatVersion(rawValue: self.protocolVersion)

@@ -50,7 +50,7 @@ public protocol RedisHost: Store {
     @discardableResult
     func schedule(after span: TimeSpan, _ body: @escaping () -> Void) -> () -> Void
     /// Sends a message to `node`, or to all peers if it is nil. The message may be lost.
-    func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?)
+    func send(_ message: RedisMessage, to node: NodeID?)
     /// Sends a pub/sub message to one node of each other region. The message may be lost.
     func sendToRegions(_ message: ByteBuffer, on channel: ByteBuffer)
     /// Makes the node report all changes and expiries for the duration of `span`.

@@ -6,29 +6,6 @@ public import NIOCore
 
 /// The state that the Redis clients of one node share. Clocks, sockets and threads are provided by the `RedisHost`.
 public final class RedisService {
-    /// The channels for messages between nodes. A client's message is never forwarded on them.
-    enum NodeChannel: String, CaseIterable {
-        /// Announces blocked clients and filled keys.
-        case filled = "\0filled"
-        /// All scripts were flushed.
-        case scripts = "\0scripts"
-        /// A node has a subscriber for keyspace notifications.
-        case notifications = "\0notices"
-        /// How many subscribers a node has.
-        case subscribers = "\0subscribers"
-        /// Whether a node accepts clients, and at which address.
-        case offers = "\0offers"
-        /// Blocked clients register at the owners of their keys, which wake them.
-        case waiters = "\0waiters"
-        /// Nodes with tracking clients subscribe to the changes of the others.
-        case tracking = "\0tracking"
-
-        init?(_ channel: ByteBuffer) {
-            guard channel.readableBytesView.first == 0, channel.readableBytes <= 16 else { return nil }
-            self.init(rawValue: String(buffer: channel))
-        }
-    }
-
     /// Up to this many members, each `Offer` and each report about blocked clients goes to every node.
     private static let smallClusterMax = 9
 
@@ -208,17 +185,17 @@ public final class RedisService {
     }
 
     /// Handles a message from another node.
-    public func receive(_ message: ByteBuffer, on channel: ByteBuffer, from node: NodeID) {
-        switch NodeChannel(channel) {
-        case .filled: self.blocked.receive(message)
-        case .scripts: self.scripts.forget()
-        case .notifications: self.notifications.onWanted()
-        case .subscribers: self.subscriptionExchange.receive(message)
-        case .waiters:
-            if let message = WaiterMessage(decoding: message) { self.receive(message, from: node) }
-        case .tracking: self.receiveTracking(message, from: node)
-        case .offers: self.sentinel.receive(message, from: node)
-        case nil: self.subscriptions.deliver(message, on: channel)
+    public func receive(_ message: RedisMessage, from node: NodeID) {
+        switch message {
+        case .published(let channel, let text): self.subscriptions.deliver(text, on: channel)
+        case .filled(let body): self.blocked.receive(body)
+        case .scriptsFlushed: self.scripts.forget()
+        case .notificationsWanted: self.notifications.onWanted()
+        case .subscribers(let body): self.subscriptionExchange.receive(body)
+        case .waiters(let body):
+            if let message = WaiterMessage(decoding: body) { self.receive(message, from: node) }
+        case .tracking(let body): self.receiveTracking(body, from: node)
+        case .offer(let body): self.sentinel.receive(body, from: node)
         }
     }
 
@@ -282,21 +259,17 @@ public final class RedisService {
 
     /// Publishes a message to the subscribers on all members of this cluster.
     public func publishInRegion(_ message: ByteBuffer, on channel: ByteBuffer) {
-        if NodeChannel(channel) == nil {
-            for node in self.subscriptionExchange.recipients(of: channel) {
-                self.host.send(message, on: channel, to: node)
-            }
+        for node in self.subscriptionExchange.recipients(of: channel) {
+            self.host.send(.published(channel: channel, message: message), to: node)
         }
         self.subscriptions.deliver(message, on: channel)
     }
 
-    func send(_ message: ByteBuffer, on channel: NodeChannel, to node: NodeID? = nil) {
-        self.host.send(message, on: ByteBuffer(string: channel.rawValue), to: node)
-    }
+    func send(_ message: RedisMessage, to node: NodeID? = nil) { self.host.send(message, to: node) }
 
     /// Sends a message to a peer or to this node. It is never delivered before the call returns.
     func send(_ message: WaiterMessage, to node: NodeID) {
-        guard node == self.host.nodeID else { return self.send(message.encoded, on: .waiters, to: node) }
+        guard node == self.host.nodeID else { return self.send(.waiters(message.encoded), to: node) }
         self.host.schedule(after: .zero) { self.receive(message, from: node) }
     }
 

@@ -40,11 +40,10 @@ extension GyreClient {
     ) async -> MemberAnswer<Asked.Answer> {
         do {
             let deadline = NIODeadline.now() + self.amount(timeout)
-            let response = try await self.ask(member.node, .admin(question.request), until: deadline)
-            return MemberAnswer(member: member, result: .success(try Asked.answer(in: response)))
+            let answer = try await self.ask(question, of: member.node, until: deadline)
+            return MemberAnswer(member: member, result: .success(answer))
         } catch {
-            let failure = error as? Failure ?? .unexpectedResponse
-            return MemberAnswer(member: member, result: .failure(error as? GyreError ?? GyreError(failure)))
+            return MemberAnswer(member: member, result: .failure(error))
         }
     }
 }

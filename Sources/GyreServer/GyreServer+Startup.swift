@@ -147,7 +147,7 @@ extension GyreServer {
         switch directory.origin {
         case .created: return PresenceState(check, isConfirmed: true)
         case .storeWasLost:
-            let question = StatusQuestion(cluster: options.cluster, clusterID: check.clusterID, tls: tls)
+            let question = StatusSurvey(cluster: options.cluster, clusterID: check.clusterID, tls: tls)
             try Migration.refuseOlderCluster(await question.ask(options.otherSeeds, on: loop))
             return PresenceState(check, isConfirmed: true)
         case .kept, .recovered, .identityWasLost: break

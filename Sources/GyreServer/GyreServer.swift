@@ -150,9 +150,9 @@ package final class GyreServer: Sendable {
                     let made = try Self.makeShell(
                         options, limits, memory, directory, presence, listen: listeners.listen, storage, loop, ended,
                         tracer, security, log)
-                    made.noteSettings(options, listeners, sockets)
+                    made.settings.begin(options, listeners, sockets)
                     shell.value = made
-                    defer { made.restoreCarriedSettings() }
+                    defer { made.settings.restoreCarried() }
                     return made.start()
                 } catch {
                     return loop.makeFailedFuture(error)
@@ -221,7 +221,7 @@ package final class GyreServer: Sendable {
     /// Answers a probe of `/readyz?replica`. Returns why the node does not count as a replica, or nil if it does.
     package func probeReplica() async -> String? {
         let shell = self.shell
-        do { return try await self.loop.submit { shell.value.map { $0.probeReplica() } ?? "draining" }.get() } catch {
+        do { return try await self.loop.submit { shell.value.map { $0.orchestration.probeReplica() } ?? "draining" }.get() } catch {
             return "draining"
         }
     }

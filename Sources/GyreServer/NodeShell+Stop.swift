@@ -21,7 +21,7 @@ extension NodeShell {
     /// Gives up the node's slots before a graceful stop. `done` succeeds once Redis Cluster clients have had time to
     /// follow its redirections.
     func handOverSlots(_ done: EventLoopPromise<Void>) {
-        _ = self.noteStopping()
+        _ = self.orchestration.noteStopping()
         self.redis.handOverSlots()
         if self.redis.isHandingOverSlots { self.log.info("redirecting Redis Cluster clients before stopping") }
         func check() {
@@ -56,7 +56,7 @@ extension NodeShell {
     /// is closed without a reply.
     func dismissRedisClients() -> Bool {
         guard let since = self.departingSince else {
-            if self.isLeavingUnnoticed || self.redis.isHandingOverSlots { return false }
+            if self.orchestration.isLeavingUnnoticed || self.redis.isHandingOverSlots { return false }
             self.departingSince = self.now.instant
             self.finishRedisClients()
             return false

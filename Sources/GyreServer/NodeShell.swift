@@ -58,11 +58,10 @@ final class NodeShell {
     private(set) lazy var longCommands = LongCommands(self)
     /// Created when the first script runs.
     private(set) lazy var scriptProcesses = ScriptProcesses(memory: self.memory.most)
-    /// The startup settings, and the changes since then.
-    var settings: SettingsInForce?
+    private(set) lazy var settings = LiveSettings(self)
     /// The last backup; nil without a data directory.
     var backupNote: BackupNote?
-    var usage = ShellUsage()
+    private(set) lazy var usage = UsageMonitor(self)
     var regions = ShellRegions()
     /// The node and address that each inbound peer connection claims, by connection ID.
     var peerClaims: [UInt64: (node: NodeID, address: PeerAddress)] = [:]
@@ -99,7 +98,7 @@ final class NodeShell {
     var stop: StopState?
     /// When the node began to close Redis connections because it is leaving its cluster.
     var departingSince: Instant?
-    var orchestration = Orchestration()
+    private(set) lazy var orchestration = Orchestration(self)
     /// The health that was logged last.
     var loggedHealth: NodeHealth?
     private var metrics = ServerMetrics()
@@ -346,7 +345,7 @@ final class NodeShell {
         self.checkCertificates()
         self.releaseMarkers()
         self.continuePresence()
-        self.sampleUsage()
+        self.usage.sample()
         self.sampleRegions()
         self.backupNote?.monitor.onSecond(self)
         var sample = ServerSample(

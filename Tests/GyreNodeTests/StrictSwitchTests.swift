@@ -35,7 +35,7 @@ import Testing
         #expect(try cluster.guarantees(of: "redis") == [.hasFallbacks])
         try cluster.set([.sloppy(true)], of: "redis:2")
 
-        #expect(cluster.setStrictRedis(true) == .inquired(ByteBuffer()))
+        #expect(cluster.setStrictRedis(true) == .done)
         for (bucket, isSloppy) in [("redis", false), ("gyre:list-segments", false), ("redis:2", true), ("carts", true)]
         {
             let name = try BucketName(ByteBuffer(string: bucket))
@@ -92,7 +92,7 @@ import Testing
         #expect(cluster.setStrictRedis(true) == nil)
         cluster.nodes[0].diskStuck = false
         cluster.flush(0)
-        #expect(cluster.latestAnswer(0) == .inquired(ByteBuffer()))
+        #expect(cluster.latestAnswer(0) == .done)
     }
 
     @Test func aLostAnnouncementIsMadeUpForByGossip() throws {

@@ -74,9 +74,7 @@ extension GyreClient {
 
     /// Sends a request about users or the authentication mode, and returns the node's report.
     func accessReport(_ request: AccessRequest) async throws -> AccessReport {
-        guard case .access(let report) = try await self.call(.admin(.access(request)), timeout: Self.accessTimeout)
-        else { throw BackupError.unexpectedResponse }
-        return report
+        return try await self.ask(request, timeout: Self.accessTimeout)
     }
 
     /// Like `accessReport`, but returns nil if authentication is on and this user is not an administrator.

@@ -35,8 +35,7 @@ struct ClusterCopy: Sendable {
             backup: BackupNames.backup(at: status.clock), cluster: status.reports[0].cluster, nodes: status.nodeNames,
             beganMilliseconds: status.clock)
         receipt.clusterID = self.clusterID?.description
-        let strictness = status.reports.compactMap(StrictnessFigures.init)
-        receipt.isRedisStrict = strictness.contains(where: \.isRedisStrict)
+        receipt.isRedisStrict = status.reports.contains(where: \.strictness.isRedisStrict)
         var result = Result(receipt: receipt, manifest: self.base)
         let writer = BackupWriter(
             self.destination, owner: receipt.owner, began: WallTime(milliseconds: status.clock), base: self.base,

@@ -8,8 +8,7 @@ extension ClusterStatus {
     /// The cluster time, in milliseconds since 1970. The timestamps of values are compared with this, because the clock
     /// of the machine that runs the command may be wrong.
     var clock: UInt64 {
-        self.reports.flatMap(\.counters).first { $0.name == NodeStatus.clusterClock }?.value
-            ?? WallTime.current.milliseconds
+        (self.reports.first?.clock.clusterTime ?? .current).milliseconds
     }
 
     /// The cluster's ID; nil if it was migrated and has not received one yet.

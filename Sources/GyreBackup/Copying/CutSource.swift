@@ -95,7 +95,7 @@ final class CutSource: BackupSource {
             case .accept:
                 guard var ledger = CutLedger(report) else { throw Self.invalidReport }
                 // Merkle trees omit the records that are known to be corrupt, so the backup would never ask for them.
-                for report in status.reports where report.counters.contains(where: Self.showsCorruptKeys) {
+                for report in status.reports where report.damage.corruptKeys > 0 {
                     ledger.noteDamage(at: report.me)
                 }
                 return CutSource(client, ledger, retries, members: members)
@@ -107,10 +107,6 @@ final class CutSource: BackupSource {
             // The delay lets the paused writes finish. It is random, so that two backups do not collide again.
             try await Task.sleep(for: .milliseconds(Int.random(in: 100...400)))
         }
-    }
-
-    private static func showsCorruptKeys(_ counter: NodeStatus.Counter) -> Bool {
-        counter.name == NodeStatus.corruptKeys && counter.value > 0
     }
 
     private static var invalidReport: BackupError { BackupError("a node sent an invalid description of a cut") }

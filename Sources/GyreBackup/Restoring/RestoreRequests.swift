@@ -112,7 +112,7 @@ final class RestoreRequests: Sendable {
             .timeToLive(properties.timeToLiveMilliseconds), .sloppy(properties.sloppy),
         ]
         _ = try await self.withRetries {
-            try await self.client.call(.admin(.bucketSet(bucket, changes)), timeout: Self.requestTimeout)
+            try await self.client.ask(BucketQuestion.set(bucket, changes), timeout: Self.requestTimeout)
         }
     }
 }
@@ -120,9 +120,7 @@ final class RestoreRequests: Sendable {
 extension GyreClient {
     /// Returns the records of all buckets whose properties have ever been set.
     func bucketRecords() async throws -> [BucketRecord] {
-        guard case .buckets(let report) = try await self.call(.admin(.bucketList)) else {
-            throw BackupError.unexpectedResponse
-        }
+        let report = try await self.ask(BucketQuestion.list)
         // Drop each bucket's home region, because regions are not part of a backup.
         return report.buckets.filter { !$0.hasOnlyHome }.map(\.withoutHome)
     }

@@ -21,9 +21,8 @@ package struct BucketUpdate: Sendable {
     package func checkedChanges(of name: BucketName, ask: Ask) async throws(GyreError) -> [BucketChange] {
         let namesConflictMode = self.changes.contains { if case .siblings = $0 { true } else { false } }
         guard self.makesStrict || namesConflictMode && !self.force else { return self.changes }
-        guard case .buckets(let report) = try await ask(.admin(.bucketShow(name))),
-            let before = report.buckets.first?.properties
-        else { throw GyreClient.unexpectedResponse }
+        let report = try BucketQuestion.answer(toClient: await ask(BucketQuestion.show(name).requestOfClient()))
+        guard let before = report.buckets.first?.properties else { throw GyreClient.unexpectedResponse }
         let changes = self.makesStrict ? try self.strictChanges(after: before, Int(report.replicas)) : self.changes
         var after = before
         for change in changes { after.apply(change) }
@@ -100,6 +99,6 @@ extension GyreClient {
         let changes = try await update.checkedChanges(of: bucket) { request throws(GyreError) in
             try await self.call(request, timeout: checkTimeout)
         }
-        return try Self.bucket(in: await self.call(.admin(.bucketSet(bucket, changes)), timeout: timeout))
+        return try Self.bucket(in: await self.ask(BucketQuestion.set(bucket, changes), timeout: timeout))
     }
 }

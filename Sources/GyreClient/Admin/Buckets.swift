@@ -138,7 +138,8 @@ extension GyreClient {
     ///
     /// - Throws: `GyreError`.
     public func buckets(timeout: Duration? = nil) async throws(GyreError) -> [Bucket] {
-        try Self.buckets(in: await self.call(.admin(.bucketList), timeout: timeout))
+        let report = try await self.ask(BucketQuestion.list, timeout: timeout)
+        return report.buckets.map { Bucket($0, report) }
     }
 
     /// Returns the buckets that contain keys or whose properties have ever been set, sorted by name. This scans all
@@ -161,9 +162,7 @@ extension GyreClient {
     package func buckets(
         including used: Set<ByteBuffer>, timeout: Duration? = nil
     ) async throws(GyreError) -> [(bucket: Bucket, hasKeys: Bool)] {
-        guard case .buckets(let report) = try await self.call(.admin(.bucketList), timeout: timeout) else {
-            throw Self.unexpectedResponse
-        }
+        let report = try await self.ask(BucketQuestion.list, timeout: timeout)
         var records = report.buckets
         let known = Set(records.map(\.name.bytes))
         for name in used where !known.contains(name) {
@@ -188,7 +187,7 @@ extension GyreClient {
     ///
     /// - Throws: `GyreError`. Its code is `badRequest` if the name is not 1 to 255 bytes long.
     public func bucket(_ name: String, timeout: Duration? = nil) async throws(GyreError) -> Bucket {
-        try Self.bucket(in: await self.call(.admin(.bucketShow(Self.bucketName(name))), timeout: timeout))
+        try Self.bucket(in: await self.ask(BucketQuestion.show(Self.bucketName(name)), timeout: timeout))
     }
 
     /// Sets the given properties of a bucket in order, and leaves its other properties unchanged.
@@ -216,7 +215,7 @@ extension GyreClient {
     /// keys.
     func bucket(of name: ObjectName, within time: CallTime) async throws(GyreError) -> Bucket {
         guard let bucket = try? BucketName(name.bucket) else { preconditionFailure("a key has an invalid bucket name") }
-        return try Self.bucket(in: await self.call(.admin(.bucketShow(bucket)), within: time, routedBy: name))
+        return try Self.bucket(in: await self.ask(BucketQuestion.show(bucket), within: time, routedBy: name))
     }
 
     static func bucketName(_ name: String) throws(GyreError) -> BucketName {
@@ -229,14 +228,9 @@ extension GyreClient {
         }
     }
 
-    private static func buckets(in response: ClientResponse) throws(GyreError) -> [Bucket] {
-        guard case .buckets(let report) = response else { throw Self.unexpectedResponse }
-        return report.buckets.map { Bucket($0, report) }
-    }
-
-    /// The bucket in the answer to `bucketShow` or `bucketSet`.
-    package static func bucket(in response: ClientResponse) throws(GyreError) -> Bucket {
-        guard let bucket = try Self.buckets(in: response).first else { throw Self.unexpectedResponse }
-        return bucket
+    /// The bucket in the answer to a question about one bucket.
+    package static func bucket(in report: BucketReport) throws(GyreError) -> Bucket {
+        guard let record = report.buckets.first else { throw Self.unexpectedResponse }
+        return Bucket(record, report)
     }
 }

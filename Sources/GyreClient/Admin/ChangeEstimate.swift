@@ -35,16 +35,17 @@ package struct ChangeEstimate: Sendable {
         let (keys, bytes) = (average(\.keys), average(\.diskBytes))
         let all = Double(max(1, gained.values.reduce(0, +)))
         let fetching = gained.map { node, count -> Double in
-            let pace = TransferPace(status.report(of: node))
+            let pace = status.report(of: node)?.transfers.pace ?? TransferPace()
             let rate = pace.keysPerSecond(share: Double(count) / all)
-            return Double(count) * max(keys / rate, bytes / Double(pace.bytes))
+            return Double(count) * max(keys / rate, bytes / Double(max(1, pace.bytes)))
         }
         let replicas = Double(status.reports.first?.replicas ?? 0)
         let handing = leaving.map { node -> Double in
-            let pace = TransferPace(status.report(of: node))
+            let pace = status.report(of: node)?.transfers.pace ?? TransferPace()
             // Estimate the non-empty partitions, as only they take time. Keys fall into partitions at random.
             let filled = slots(node) * (1 - exp(-keys))
-            return filled * (replicas + (keys / Double(pace.pageKeys)).rounded(.up)) / Double(pace.handoverSteps)
+            let pages = (keys / Double(max(1, pace.pageKeys))).rounded(.up)
+            return filled * (replicas + pages) / Double(max(1, pace.handoverSteps))
         }
         self.bytesOfPartition = UInt64(exactly: bytes.rounded(.down)) ?? .max
         self.seconds = Self.agreementSeconds + (fetching.max() ?? 0) + (handing.max() ?? 0)

@@ -37,18 +37,19 @@ package struct ClusterRings: Sendable {
 
     func isOwner(_ node: NodeID) -> Bool { self.base.members.contains { $0.node == node } }
 
-    /// The quorum that each node's setting `name` gives with the N of `ring`.
-    func quorums(_ name: String, in ring: Ring) -> [Int] {
-        self.status.reports.map { RingOptions.quorumSize(setting: $0.setting(name), replicas: ring.options.replicas) }
+    /// The R and the W that the settings of each node give with the N of `ring`.
+    func quorums(in ring: Ring) -> [Int] {
+        self.status.reports.flatMap { [$0.quorums.readsSetting, $0.quorums.writesSetting] }
+            .map { RingOptions.quorumSize(setting: $0, replicas: ring.options.replicas) }
     }
 
     /// The risk of giving up the data of `gone`. A client may reach both sides of a network partition, so the majority
     /// is judged by the single node that sent `report`.
     func risk(ofRemoving gone: [NodeID], seenBy report: NodeStatus) -> RemovalRisk {
-        let writes = Int(clamping: report.counter(NodeStatus.smallestWrites) ?? 1)
+        let writes = report.quorums.smallestWrites
         return RemovalRisk(of: gone, self.holders, writes: writes) { node in
             report.members.map(\.record).contains { $0.node == node && $0.liveness != .dead && $0.state != .removed }
-                && report.counter(NodeStatus.unreachablePrefix + node.description) == nil
+                && !report.peers.unreachable.contains(node)
         }
     }
 

@@ -6,9 +6,8 @@ import GyreRing
 extension ClusterStatus {
     /// What a member may lack, by its own report and by those of the nodes that have writes for it.
     package func shortfall(of node: NodeID) -> Shortfall {
-        let names = [NodeStatus.backlogPrefix, NodeStatus.missedPartitions].map { $0 + node.description }
-        let isOwed = self.reports.contains { report in names.contains { report.counter($0) != nil } }
-        return (self.report(of: node)?.shortfall ?? []).union(isOwed ? .catchingUp : [])
+        let isOwed = self.reports.contains { $0.peers.backlogged.contains(node) || $0.peers.missedPartitions[node] != nil }
+        return (self.report(of: node)?.damage.shortfall ?? []).union(isOwed ? .catchingUp : [])
     }
 }
 

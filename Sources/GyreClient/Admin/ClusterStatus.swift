@@ -44,9 +44,7 @@ package struct ClusterStatus: Hashable, Sendable {
 
     /// Whether any member reports a ring change in progress.
     package var isRingChanging: Bool {
-        self.reports.contains { report in
-            report.counters.contains { $0.name == NodeStatus.ringChanging && $0.value > 0 }
-        }
+        self.reports.contains(where: \.transfers.isRingChanging)
     }
 }
 
@@ -67,8 +65,8 @@ extension GyreClient {
     package func gatherStatus(
         timeout: Duration = .milliseconds(500), acceptsMissingFigures: Bool = false
     ) async throws(GyreError) -> ClusterStatus {
-        guard case .status(let first) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
-        guard first.hasDiskFigures || acceptsMissingFigures else { throw GyreError(Failure.timeout) }
+        let first = try await self.ask(StatusQuestion())
+        guard first.disk.hasFigures || acceptsMissingFigures else { throw GyreError(Failure.timeout) }
         let others = first.members.map(\.record).filter { $0.state != .removed && $0.node != first.me }
         let span = timeout.span
         return await withCheckedContinuation { (continuation: CheckedContinuation<ClusterStatus, Never>) in
@@ -83,7 +81,7 @@ extension GyreClient {
                 for member in others {
                     client.askStatus(of: member.node, timeout: span) { result in
                         switch result {
-                        case .success(let report) where !report.hasDiskFigures && !acceptsMissingFigures:
+                        case .success(let report) where !report.disk.hasFigures && !acceptsMissingFigures:
                             silences[member.node] = ClusterStatus.Silence(reason: "its disk does not respond")
                         // Another node may now listen at the member's address. Ignore its report.
                         case .success(let report): if report.me == member.node { reports.append(report) }

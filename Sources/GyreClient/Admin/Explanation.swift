@@ -127,9 +127,7 @@ extension GyreClient {
     /// Like the public `explain`, but accepts binary names.
     package func explain(_ name: ObjectName, timeout: Duration? = nil) async throws(GyreError) -> Explanation {
         let deadline = NIODeadline.now() + self.amount(timeout)
-        guard case .explained(let report) = try await self.call(.admin(.explain(name)), until: deadline) else {
-            throw Self.unexpectedResponse
-        }
+        let report = try await self.ask(ExplainQuestion(name), within: CallTime(deadline: deadline), routedBy: name)
         let nodes = report.entries.map(\.node) + report.readers
         // It is safe to drop the error, because node IDs can be shown in place of names.
         let members = (try? await self.members(with: nodes, until: deadline)) ?? []

@@ -124,7 +124,7 @@ private struct Withdrawal {
         guard self.state.next == nil || rings.state.version > self.state.version else { return false }
         return rings.status.reports.allSatisfy { report in
             report.ringEpoch == rings.state.version
-                && (report.counter(NodeStatus.ringChanging) == 1) == (rings.next != nil)
+                && report.transfers.isRingChanging == (rings.next != nil)
                 && report.members.map(\.record).allSatisfy { record in
                     !(self.held.contains(record.node) && record.state == .joining && !record.isHeld)
                         && !(self.staying.contains(record.node) && record.state == .leaving)

@@ -74,7 +74,7 @@ extension GyreClient {
     }
 
     private func cutoff() async throws(GyreError) -> Moment {
-        guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
+        let report = try await self.ask(StatusQuestion())
         // Once a member has adopted the current format, all members understand the request for an exact cutoff.
         let isExact = report.members.contains(where: \.record.hasAdoptedCurrent)
         guard case .moment(let moment) = try await self.call(.admin(.moment(after: nil, isExact: isExact))) else {

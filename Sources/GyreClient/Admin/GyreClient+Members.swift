@@ -15,9 +15,7 @@ extension GyreClient {
 
     /// Fetches a status report from any node, and updates this client's view of the cluster with it.
     package func freshReport(until deadline: NIODeadline) async throws(GyreError) -> NodeStatus {
-        guard case .status(let report) = try await self.call(.admin(.status), until: deadline) else {
-            throw Self.unexpectedResponse
-        }
+        let report = try await self.ask(StatusQuestion(), within: CallTime(deadline: deadline))
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             self.onLoop { client in
                 client?.view.learn(report)

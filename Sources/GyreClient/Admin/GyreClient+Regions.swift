@@ -11,7 +11,7 @@ extension GyreClient {
         let deadline = ContinuousClock.now + timeout
         repeat {
             do {
-                _ = try await self.call(.regionBarrier, timeout: min(.seconds(60), deadline - .now))
+                try await self.ask(RegionBarrier(), timeout: min(.seconds(60), deadline - .now))
                 return
             } catch {
                 // The client also closes the connection to a node that is too busy to answer a probe.
@@ -35,9 +35,9 @@ extension GyreClient {
         while true {
             do {
                 if let node {
-                    _ = try await self.ask(node, change.request, until: .now() + self.amount(timeout))
+                    try await self.ask(change, of: node, until: .now() + self.amount(timeout))
                 } else {
-                    _ = try await self.call(change.request, timeout: timeout)
+                    try await self.ask(change, timeout: timeout)
                 }
                 return
             } catch { guard error.code == .timeout, ContinuousClock.now < end else { throw error } }
@@ -64,7 +64,7 @@ extension GyreClient {
         // Let the regions catch up first, while the old home still accepts writes.
         if !force, let region, before.home ?? region != region { try await self.waitForRegions(timeout: timeout) }
         let change = BucketChange.home(region.map { BucketHome($0, isMoving: !force) })
-        var now = try Self.bucket(in: await self.call(.admin(.bucketSet(Self.bucketName(bucket), [change]))))
+        var now = try Self.bucket(in: await self.ask(BucketQuestion.set(Self.bucketName(bucket), [change])))
         while now.isHomeMoving || now.home != region {
             guard ContinuousClock.now < deadline else {
                 throw GyreError(

@@ -23,9 +23,9 @@ extension GyreClient {
         let report = try await self.freshReport(until: deadline)
         let request = try Self.request(options, report)
         let id = RepairID(node: report.me, number: request.id)
-        let response: ClientResponse
+        let answer: RepairQuestion.Answer
         do throws(GyreError) {
-            response = try await self.ask(report.me, .admin(.repair(request)), until: deadline)
+            answer = try await self.ask(RepairQuestion.start(request), of: report.me, until: deadline)
         } catch {
             guard error.mayHaveHappened else { throw error }
             throw GyreError(
@@ -34,7 +34,7 @@ extension GyreClient {
                 mayHaveHappened: true
             )
         }
-        return try Self.progress(response, of: id, members: report.members.map(\.record))
+        return Self.progress(answer, of: id, members: report.members.map(\.record))
     }
 
     /// Fetches the progress of a repair from its coordinator.
@@ -44,7 +44,7 @@ extension GyreClient {
     ///   - timeout: the time limit; nil for the client's default.
     /// - Throws: `unavailable` if the coordinator is unreachable, or `badRequest` if it does not know the repair.
     public func repairProgress(_ id: RepairID, timeout: Duration? = nil) async throws(GyreError) -> RepairProgress {
-        try await self.askCoordinator(of: id, .admin(.repairCounts(id: id.number)), timeout: timeout)
+        try await self.askCoordinator(of: id, .progress(id: id.number), timeout: timeout)
     }
 
     /// Cancels a repair. Keys that were repaired stay repaired. Cancelling a repair that has ended has no effect.
@@ -55,11 +55,11 @@ extension GyreClient {
     /// - Throws: the same errors as `repairProgress`.
     @discardableResult
     public func cancelRepair(_ id: RepairID, timeout: Duration? = nil) async throws(GyreError) -> RepairProgress {
-        try await self.askCoordinator(of: id, .admin(.repairCancel(id: id.number)), timeout: timeout)
+        try await self.askCoordinator(of: id, .cancel(id: id.number), timeout: timeout)
     }
 
     private func askCoordinator(
-        of id: RepairID, _ request: ClientRequest, timeout: Duration?
+        of id: RepairID, _ question: RepairQuestion, timeout: Duration?
     ) async throws(GyreError) -> RepairProgress {
         let deadline = NIODeadline.now() + self.amount(timeout)
         let members = try await self.members(with: [id.node], until: deadline)
@@ -69,9 +69,9 @@ extension GyreClient {
                 try: "use an ID returned by startRepair", command: "use the ID that 'gyre repair' printed"
             )
         }
-        let response: ClientResponse
+        let answer: RepairQuestion.Answer
         do throws(GyreError) {
-            response = try await self.ask(id.node, request, until: deadline)
+            answer = try await self.ask(question, of: id.node, until: deadline)
         } catch {
             switch error.code {
             case .noNodeReachable, .connectionLost, .timeout:
@@ -85,7 +85,7 @@ extension GyreClient {
                 throw error
             }
         }
-        return try Self.progress(response, of: id, members: members)
+        return Self.progress(answer, of: id, members: members)
     }
 
     private static func request(_ options: RepairOptions, _ report: NodeStatus) throws(GyreError) -> RepairRequest {
@@ -124,14 +124,14 @@ extension GyreClient {
     }
 
     private static func progress(
-        _ response: ClientResponse, of id: RepairID, members: [MemberRecord]
-    ) throws(GyreError) -> RepairProgress {
-        guard case .repairing(let counts, let isOver, let silent) = response else { throw Self.unexpectedResponse }
+        _ answer: RepairQuestion.Answer, of id: RepairID, members: [MemberRecord]
+    ) -> RepairProgress {
+        let counts = answer.counts
         return RepairProgress(
-            id: id, isOver: isOver, planned: counts.planned, compared: counts.compared, inSync: counts.inSync,
+            id: id, isOver: answer.isOver, planned: counts.planned, compared: counts.compared, inSync: counts.inSync,
             failed: counts.failed, keysDiffering: counts.keysDiffering, keysRepaired: counts.keysRepaired,
             bytesSent: counts.bytesSent, rootsBefore: counts.rootsBefore, rootsAfter: counts.rootsAfter,
-            silent: silent.map { nodeName($0, among: members) }
+            silent: answer.silent.map { nodeName($0, among: members) }
         )
     }
 }

@@ -49,7 +49,7 @@ extension GyreClient {
     package func replicas() async throws(GyreError) -> (today: Int, coming: Int) {
         let state = try await self.ringReport().state
         if let replicas = state.replicas { return (replicas, state.nextReplicas ?? replicas) }
-        guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
+        let report = try await self.ask(StatusQuestion())
         return (Int(report.replicas), Int(report.replicas))
     }
 
@@ -59,9 +59,7 @@ extension GyreClient {
     package func plan(replicas count: Int) async throws(GyreError) -> ReplicasPlan {
         let status = try await self.gatherStatus()
         let state = try await self.ringReport().state
-        guard case .buckets(let buckets) = try await self.call(.admin(.bucketList)) else {
-            throw Self.unexpectedResponse
-        }
+        let buckets = try await self.ask(BucketQuestion.list)
         let change = ReplicasChange(to: count, from: Int(buckets.replicas), state: state, members: status.members)
         let rings = try ClusterRings(status, state)
         let silent = rings.base.members.map(\.node).filter { status.report(of: $0) == nil }
@@ -78,9 +76,7 @@ extension GyreClient {
     package func change(replicas count: Int) async throws(GyreError) {
         // The timeout is long, because every node must first record a new format version on disk if N has never
         // changed.
-        guard case .ring = try await self.call(.admin(.ring(.replicas(count))), timeout: .seconds(10)) else {
-            throw Self.unexpectedResponse
-        }
+        try await self.ask(RingRequest.replicas(count), timeout: .seconds(10))
     }
 }
 
@@ -90,11 +86,11 @@ extension ReplicasPlan {
         let partitions = Int(status.reports[0].partitionCount)
         let before = Numbers(replicas: Int(buckets.replicas), reads: Int(buckets.reads), writes: Int(buckets.writes))
         // If the nodes have different R or W settings, a client can rely only on the smallest.
-        func size(_ name: String) -> Int {
-            status.reports.map { RingOptions.quorumSize(setting: $0.setting(name), replicas: count) }.min() ?? 1
+        func size(_ setting: (NodeStatus.Quorums) -> Int?) -> Int {
+            status.reports.map { RingOptions.quorumSize(setting: setting($0.quorums), replicas: count) }.min() ?? 1
         }
         let after = Numbers(
-            replicas: count, reads: size(NodeStatus.readsSetting), writes: size(NodeStatus.writesSetting))
+            replicas: count, reads: size(\.readsSetting), writes: size(\.writesSetting))
         let base = rings.base
         let next = try Ring(members: base.members, options: RingOptions(partitionCount: partitions, replicas: count))
         var gained: [NodeID: Int] = [:]

@@ -107,17 +107,14 @@ package struct RingPlan: Sendable {
 extension GyreClient {
     /// Fetches the state of the ring from any node.
     package func ringReport() async throws(GyreError) -> RingReport {
-        guard case .ring(let report) = try await self.call(.admin(.ring(.report))) else {
-            throw Self.unexpectedResponse
-        }
-        return report
+        return try await self.ask(RingRequest.report)
     }
 
     /// Finds the member with the given name or node ID. A removed member is found only by its ID.
     ///
     /// - Throws: `badRequest` unless exactly one member matches.
     package func member(_ wanted: String) async throws(GyreError) -> MemberRecord {
-        guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
+        let report = try await self.ask(StatusQuestion())
         let records = report.members.map(\.record)
         let found = records.filter { $0.node.description == wanted || ($0.name == wanted && $0.state != .removed) }
         if found.isEmpty, records.contains(where: { $0.name == wanted }) {
@@ -151,7 +148,7 @@ extension GyreClient {
     /// Returns the partitions whose only known copies are on the nodes in `gone`, or nil if there are none.
     func lastCopies(of gone: [NodeID]) async throws(GyreError) -> LastCopies? {
         let state = try await self.ringReport().state
-        guard case .status(let report) = try await self.call(.admin(.status)) else { throw Self.unexpectedResponse }
+        let report = try await self.ask(StatusQuestion())
         let members = report.members.map(\.record)
         // A forming cluster may already hold data: its founders accept writes once all of them have reported a
         // `RingStage`.
@@ -168,25 +165,19 @@ extension GyreClient {
 
     @discardableResult
     func asked(_ request: RingRequest) async throws(GyreError) -> RingReport {
-        guard case .ring(let report) = try await self.call(.admin(.ring(request))) else {
-            throw Self.unexpectedResponse
-        }
-        return report
+        return try await self.ask(request)
     }
 
     /// Sends `request` to `node`, or to any node if that is nil or this client cannot connect to it.
     @discardableResult
     func asked(_ request: RingRequest, of node: NodeID?) async throws(GyreError) -> RingReport {
         guard let node else { return try await self.asked(request) }
-        let response: ClientResponse
         do {
-            response = try await self.ask(node, .admin(.ring(request)), until: .now() + self.amount(nil))
+            return try await self.ask(request, of: node, until: .now() + self.amount(nil))
         } catch {
             guard error.code == .noNodeReachable else { throw error }
             return try await self.asked(request)
         }
-        guard case .ring(let report) = response else { throw Self.unexpectedResponse }
-        return report
     }
 
     /// Plans the combined effect of `actions`.

@@ -37,12 +37,12 @@ package struct SpaceEstimate: Sendable {
             let (bytes, overflows) = gained[node, default: 0].multipliedReportingOverflow(by: bytesOfPartition)
             let fetched = overflows ? .max : bytes
             // What a change in progress has fetched is already missing from the free space.
-            let remaining = fetched - min(fetched, report?.counter("transfer_bytes") ?? 0)
+            let remaining = fetched - min(fetched, report?.transfers.bytesFetched ?? 0)
             let isGrowing = after.share(of: node).owned > before.share(of: node).owned
             return Disk(
                 node: node, name: nodeName(node, among: members), bytesFetched: fetched,
-                freeBytesAfter: report?.room.map { $0.freeBytes - min($0.freeBytes, remaining) },
-                bytesLacking: isGrowing ? report?.room?.shortfall(for: remaining) ?? 0 : 0)
+                freeBytesAfter: report?.disk.room.map { $0.freeBytes - min($0.freeBytes, remaining) },
+                bytesLacking: isGrowing ? report?.disk.room?.shortfall(for: remaining) ?? 0 : 0)
         }
         self.disks = disks.sorted { ($0.name, $0.node) < ($1.name, $1.node) }
     }

@@ -43,9 +43,7 @@ package struct StopCheck: Sendable {
         let hasUnsavedFile = rings.status.shortfall(of: node).contains(.unsavedFile)
         for ring in [rings.base, rings.next].compactMap({ $0 }) where ring.members.contains(where: { $0.node == node })
         {
-            let quorums = [NodeStatus.readsSetting, NodeStatus.writesSetting].flatMap {
-                rings.quorums($0, in: ring)
-            }
+            let quorums = rings.quorums(in: ring)
             let wanted = max(quorums.max() ?? 0, ring.options.replicas / 2 + 1)
             let enough = min(wanted, ring.ownersPerPartition - 1)
             needsAllOwners = needsAllOwners || quorums.contains { $0 >= ring.ownersPerPartition }
@@ -68,7 +66,7 @@ package struct StopCheck: Sendable {
         self.blockers = causes.map { Blocker(name: nodeName($0.node, among: rings.members), cause: $0.cause) }
             .sorted { $0.name < $1.name }
         self.isShutdown =
-            !hasUnsavedFile && owners.running.allSatisfy { rings.status.report(of: $0)?.isStopping ?? false }
+            !hasUnsavedFile && owners.running.allSatisfy { rings.status.report(of: $0)?.process.isStopping ?? false }
         self.needsAllOwners = needsAllOwners
     }
 
@@ -86,7 +84,7 @@ package struct StopCheck: Sendable {
             let degraded = rings.members.filter { $0.healthFault != nil || $0.state == .removed }.map(\.node)
             let witnesses = status.reports.filter { $0.me != subject && !degraded.contains($0.me) }
             // Of two nodes that wait to stop, the one with the lower ID goes first.
-            let isWaiting = status.report(of: subject)?.isStopping ?? false
+            let isWaiting = status.report(of: subject)?.process.isStopping ?? false
             for node in Set((rings.base.members + (rings.next?.members ?? [])).map(\.node)) {
                 let record = rings.members.first { $0.node == node }
                 let report = status.report(of: node)
@@ -104,7 +102,7 @@ package struct StopCheck: Sendable {
                     self.causes[node] = .rebuilding
                 } else if !shortfall.isEmpty {
                     self.causes[node] = shortfall == .catchingUp ? .catchingUp : .damaged
-                } else if report?.isStopping ?? false, !isWaiting || node < subject {
+                } else if report?.process.isStopping ?? false, !isWaiting || node < subject {
                     self.causes[node] = .stopping
                 }
             }
@@ -113,10 +111,8 @@ package struct StopCheck: Sendable {
 }
 
 extension NodeStatus {
-    fileprivate var isStopping: Bool { self.counter(Self.stopping) != nil }
-
     fileprivate func reaches(_ node: NodeID) -> Bool {
         self.members.contains { $0.record.node == node && $0.record.liveness == .alive }
-            && self.counter(Self.unreachablePrefix + node.description) == nil
+            && !self.peers.unreachable.contains(node)
     }
 }

@@ -85,7 +85,7 @@ final class ClusterSurvey {
                 return "was contacted only to read its cluster ID"
             }
             // The connection never opens, so this call is not sent. It completes when the connection ends.
-            connection.send(.admin(.status), deadline: .distantFuture) { _ in
+            connection.send(StatusQuestion.clientRequest, deadline: .distantFuture) { _ in
                 waiting -= 1
                 if waiting == 0 { then(welcomes) }
             }

@@ -49,7 +49,7 @@ package final class ClusterView {
     package func learn(_ report: NodeStatus) {
         guard self.cluster.learn(report) else { return }
         self.report = report
-        if let time = report.clusterTime { self.reportedTime = (time, .now()) }
+        self.reportedTime = (report.clock.clusterTime, .now())
         let members = report.members.map(\.record).filter { $0.state != .removed }.sorted { $0.node < $1.node }
         if members != self.members {
             self.members = members
@@ -70,7 +70,7 @@ package final class ClusterView {
         self.generation += 1
     }
 
-    /// The cluster time from the newest report, advanced by the monotonic clock; nil until a report has included it.
+    /// The cluster time from the newest report, advanced by the monotonic clock; nil before the first report.
     ///
     /// It lags by the transit time of the report, so a value never appears to expire early.
     var clusterTime: WallTime? {

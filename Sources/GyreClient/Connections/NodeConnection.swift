@@ -85,6 +85,7 @@ package final class NodeConnection {
     private var outlet: (any Outlet)?
     private var decoder = FrameDecoder()
     private var out = ByteBuffer()
+    private var isPreviousRelease = false
     private var flushIsScheduled = false
     /// The calls in flight. The lower 32 bits of a tag are the call's index in this array.
     private var calls: [Call] = []
@@ -204,8 +205,12 @@ package final class NodeConnection {
         do {
             // Give the node a slightly shorter timeout, so that its timeout error arrives before the client's deadline.
             let milliseconds = UInt32(clamping: max(1, (left - min(left / 10, Self.answerMarginMax)) / 1_000_000))
-            try FrameEncoder.encode(
-                request, tag: tag, timeoutMilliseconds: milliseconds, into: &self.out)
+            if self.isPreviousRelease {
+                let frame = Frame.request(tag: tag, timeoutMilliseconds: milliseconds, request)
+                try FrameEncoder.encode(frame, forPreviousRelease: true, into: &self.out)
+            } else {
+                try FrameEncoder.encode(request, tag: tag, timeoutMilliseconds: milliseconds, into: &self.out)
+            }
         } catch {
             if place < self.calls.count { self.freePlaces.append(place) }
             return self.later(completion, .unencodable(error))
@@ -317,7 +322,7 @@ package final class NodeConnection {
 
     private func onFrame(_ frame: Frame) {
         switch frame {
-        case .helloReply(.refused(let reason)): self.refuse("\(self.address.place) refused the connection: \(reason)")
+        case .helloReply(.refused(let reason, _)): self.refuse("\(self.address.place) refused the connection: \(reason)")
         case .helloReply(let reply):
             guard let welcome = reply.accepted, welcome.region == nil else {
                 return self.end("\(self.address.place) sent a message that is not valid on a client connection")
@@ -326,6 +331,12 @@ package final class NodeConnection {
             // Leave `wasRefused` false. Callers take a refusal as proof that the expected member is running, but this
             // answer came from another cluster.
             if let objection = self.admission(welcome) { return self.end("\(self.address.place) \(objection)") }
+            self.isPreviousRelease = welcome.isOfPreviousRelease
+            if self.isPreviousRelease {
+                do { try FrameEncoder.translateForPreviousRelease(&self.out) } catch {
+                    return self.end("a request cannot be sent to \(self.address.place): \(error)")
+                }
+            }
             self.decoder.completeHandshake()
             self.onWelcome()
         case .response(Self.loginTag, let response): self.onLogin(response)
@@ -361,7 +372,8 @@ package final class NodeConnection {
 
     private func onLogin(_ response: ClientResponse) {
         switch response {
-        case .access: self.open()
+        // The previous release answers with `access`.
+        case .done, .access: self.open()
         case .failed(.denied(let reason)): self.end(.loginRefused(reason: reason))
         case .failed(.overloaded): self.end("\(self.address.place) is busy with too many authentication requests")
         default: self.end("\(self.address.place) sent an unexpected response during authentication")
@@ -438,7 +450,7 @@ private final class Receiver: ChannelInboundHandler {
 extension ClientRequest {
     fileprivate var mayMoveLargeRecord: Bool {
         switch self {
-        case .admin(.explain): true
+        case .admin(.inquire(let inquiry)): inquiry.topic == ExplainQuestion.topic
         case .admin where self.isCut: true
         case .write(.put(let put)): put.skipsClientLimits && put.value.readableBytes > WireLimits.frameBytesMax
         case .get(let get): get.journal == .whole

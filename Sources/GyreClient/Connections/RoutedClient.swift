@@ -137,8 +137,8 @@ package final class RoutedClient {
             return self.loop.assumeIsolated().execute { completion(.failure(.init())) }
         }
         guard self.isLocal else { return self.askStatus(line, timeout: timeout, completion: completion) }
-        self.submit(.admin(.status), to: node, timeout: timeout) { result in
-            guard case .success(.status(let report)) = result else { return completion(.failure(.init())) }
+        self.submit(StatusQuestion.clientRequest, to: node, timeout: timeout) { result in
+            guard let report = try? StatusQuestion.answer(in: result.get()) else { return completion(.failure(.init())) }
             completion(.success(report))
         }
     }
@@ -274,7 +274,7 @@ package final class RoutedClient {
         case .noTurn: operation.fail(.noTurn)
         case .overloaded: operation.fail(.crowded(at: line.address, self.options.waitingMax))
         case .unencodable(.frameTooLong(_, let bytesMax)):
-            operation.fail(GyreError(Failure.tooLarge(limit: UInt64(bytesMax))))
+            operation.fail(GyreError(Failure.tooLarge(.messageBytes, bytesMax)))
         case .unencodable(let error):
             operation.fail(GyreError(Failure.badRequest("the request cannot be encoded: \(ErrorText.text(of: error))")))
         }
@@ -387,7 +387,7 @@ package final class RoutedClient {
         if self.view.generation != self.generation { self.adoptView() }
         for line in self.allLines where !line.isHealthy && !line.isProbing && line.retryAt <= now { self.probe(line) }
         guard self.keepsView, !self.isRefreshing, self.nextRefresh <= now else { return }
-        let operation = RoutedOperation(request: .admin(.status), deadline: now, completion: { _ in })
+        let operation = RoutedOperation(request: StatusQuestion.clientRequest, deadline: now, completion: { _ in })
         guard let line = self.line(for: operation) else { return }
         self.isRefreshing = true
         // Set `nextRefresh` before the request, so that it does not overwrite a refresh that `onStale` asks for in the
@@ -412,17 +412,17 @@ package final class RoutedClient {
         _ line: NodeLine, timeout: TimeSpan, completion: @escaping (Result<NodeStatus, ClusterStatus.Silence>) -> Void
     ) {
         let connection = line.connection()
-        connection.send(.admin(.status), timeout: timeout) { result in
+        connection.send(StatusQuestion.clientRequest, timeout: timeout) { result in
             switch result {
-            case .success(.status(let report)):
+            case .success(.failed(.denied(let reason))): completion(.failure(.init(reason: reason, isRefusal: true)))
+            case .success(let response):
+                guard let report = try? StatusQuestion.answer(in: response) else { return completion(.failure(.init())) }
                 line.noteSuccess()
                 if self.keepsView, !self.isClosed { self.view.learn(report) }
                 // Close the connection if the node has joined another cluster since the handshake. The next handshake
                 // refuses it.
                 if let id = report.clusterID, id != self.view.cluster.id, self.keepsView { connection.close() }
                 completion(.success(report))
-            case .success(.failed(.denied(let reason))): completion(.failure(.init(reason: reason, isRefusal: true)))
-            case .success: completion(.failure(.init()))
             case .failure(let failure):
                 line.noteFailure(at: .now(), reason: failure.reason)
                 completion(.failure(.init(failure, over: connection)))

@@ -36,9 +36,8 @@ package final class RoutedOperation {
         self.timeout = timeout
         self.completion = completion
         switch request {
-        // Changes of a bucket are treated like writes, and are not resent after a lost connection.
-        case .write, .admin(.bucketSet): self.isRead = false
-        case .admin(.operate): self.isRead = false
+        case .write, .admin(.operate): self.isRead = false
+        case .admin(.inquire(let inquiry)): self.isRead = inquiry.effect != .singleChange
         case .admin(.transact(let commit)): self.isRead = commit.writes.isEmpty
         // The remaining administrative requests are idempotent, so they can be retried like reads.
         case .get, .list, .admin: self.isRead = true
@@ -47,11 +46,10 @@ package final class RoutedOperation {
 
     /// Whether the request changes the cluster, although it is retried like a read.
     private var isRepeatableChange: Bool {
-        guard case .admin(let request) = self.request else { return false }
+        guard case .admin(let request) = self.request.unrelayed else { return false }
         switch request {
         case .clear(let page): return !page.isSurvey
-        case .repair, .repairCancel, .access(.change), .access(.setMode): return true
-        case .ring(let request): return request != .report
+        case .inquire(let inquiry): return inquiry.effect == .repeatableChange
         default: return false
         }
     }

@@ -1,4 +1,3 @@
-import GyreCausality
 package import GyreMessages
 
 /// The public code and the text of each failure that a node reports. HTTP statuses and exit codes follow from the code.
@@ -15,7 +14,7 @@ extension GyreError {
             case .unavailable(let needed, let got): .unavailable(needed: Int(needed), got: Int(got))
             case .unknown(let needed, let got): .unknown(needed: Int(needed), got: Int(got))
             case .overloaded: .overloaded
-            case .tooLarge(let limit): .tooLarge(limit: limit)
+            case .tooLarge(let limit, let value): .tooLarge(limit, value)
             case .timeout: .timeout
             case .badRequest(let reason): GyreError(.badRequest, reason)
             case .notMember: .notMember
@@ -57,18 +56,16 @@ extension GyreError {
             try: "retry only if it is safe to apply the write twice", needed: needed, got: got, mayHaveHappened: true)
     }
 
-    private static func tooLarge(limit: UInt64) -> GyreError {
-        guard limit == UInt64(Siblings.siblingsMax) else {
-            // The failure has no unit. A limit this high must be in bytes, because all limits on counts are lower.
-            let unit = limit >= 1 << 20 ? " bytes" : ""
+    private static func tooLarge(_ limit: Limit, _ value: Int) -> GyreError {
+        guard limit == .siblings else {
             return GyreError(
-                .tooLarge, "the request exceeds the limit of \(limit)\(unit)",
-                try: "split the data across several keys or requests",
-                limit: limit)
+                .tooLarge, Failure.tooLarge(limit, value).explanation,
+                try: "split the data across several keys or requests", limit: UInt64(value))
         }
         return GyreError(
-            .tooLarge, "the key has reached the limit of \(limit) siblings",
-            try: "read the key, then replace its siblings by writing one value with the returned context", limit: limit)
+            .tooLarge, "the key has reached the limit of \(value) siblings",
+            try: "read the key, then replace its siblings by writing one value with the returned context",
+            limit: UInt64(value))
     }
 
     private static func denied(_ reason: String) -> GyreError {

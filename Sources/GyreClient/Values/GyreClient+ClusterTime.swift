@@ -1,7 +1,6 @@
 import GyreBase
 import GyreCausality
 import GyreMessages
-import GyreSystem
 import NIOCore
 
 /// The client judges expiries by the cluster's time, because the clock of its own machine may be wrong.
@@ -18,18 +17,7 @@ extension GyreClient {
             self.onLoop { continuation.resume(returning: $0?.view.clusterTime) }
         }
         if let known { return known }
-        guard case .status(let report) = try await self.call(.admin(.status), timeout: timeout) else {
-            throw Self.unexpectedResponse
-        }
-        // The oldest versions do not report a time.
-        return report.clusterTime ?? .current
-    }
-}
-
-extension NodeStatus {
-    /// The cluster's time when the report was made.
-    var clusterTime: WallTime? {
-        self.counters.first { $0.name == Self.clusterClock }.map { WallTime(milliseconds: $0.value) }
+        return try await self.ask(StatusQuestion(), timeout: timeout).clock.clusterTime
     }
 }
 

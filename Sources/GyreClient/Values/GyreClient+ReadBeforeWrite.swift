@@ -85,8 +85,8 @@ extension GyreClient {
             : error.code == .unavailable || error.code == .timeout
         // If the bucket cannot be looked up, the caller reports the error of the read, which says more.
         guard mayHelp, let name = try? BucketName(bucket),
-            let response = try? await self.call(.admin(.bucketShow(name)), within: time),
-            let properties = try? Self.bucket(in: response)
+            let report = try? await self.ask(BucketQuestion.show(name), within: time),
+            let properties = try? Self.bucket(in: report)
         else { return nil }
         let writes = quorums.writeCount ?? properties.writes
         return writes * 2 <= properties.replicas ? UInt8(clamping: writes) : nil

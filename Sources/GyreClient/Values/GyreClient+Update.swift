@@ -129,7 +129,7 @@ private struct UpdateAttempt: Sendable {
             return true
         } catch {
             // The key has too many siblings. The next attempt reads and replaces them.
-            guard error.cause == .tooLarge(limit: UInt64(Siblings.siblingsMax)) else { throw error }
+            guard case .tooLarge(.siblings, _) = error.cause else { throw error }
             return false
         }
     }
@@ -188,10 +188,7 @@ extension GyreClient {
             self.onLoop { continuation.resume(returning: $0?.view.report) }
         }
         if report == nil { report = try await self.freshReport(until: .now() + self.amount(timeout)) }
-        guard let report, report.counters.contains(where: { $0.name == NodeStatus.hasRegion }) else { return false }
-        let request = try GyreError.on { () throws(Failure) in try RegionsQuestion().request }
-        let response = try await self.call(.admin(request), timeout: timeout)
-        let answer = try GyreError.on { () throws(Failure) in try RegionsQuestion.answer(in: response) }
-        return !answer.links.isEmpty
+        guard let report, report.process.hasRegion else { return false }
+        return try await !self.ask(RegionsQuestion(), timeout: timeout).links.isEmpty
     }
 }

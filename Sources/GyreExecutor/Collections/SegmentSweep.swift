@@ -67,8 +67,8 @@ final class SegmentSweep {
 
     private func awaitRegions(then: @escaping () -> Void) {
         guard self.executor.store.isLinked else { return then() }
-        self.executor.store.ask(.regionBarrier, timeout: .seconds(60)) {
-            if case .inquired = $0 { then() } else { self.giveUp() }
+        self.executor.store.ask(.admin(.regionBarrier), timeout: .seconds(60)) {
+            if $0 == .done { then() } else { self.giveUp() }
         }
     }
 

@@ -28,11 +28,11 @@ private final class ClientCommitWork: Work {
     static func objection(to commit: ClientCommit) -> Failure? {
         let count = Set(commit.names).count
         guard count > 0 else { return .badRequest("a transaction must include at least one key") }
-        guard count <= TransactionLimits.keysMax else { return .tooLarge(limit: UInt64(TransactionLimits.keysMax)) }
+        guard count <= TransactionLimits.keysMax else { return .tooLarge(.transactionKeys, TransactionLimits.keysMax) }
         let valueBytesMax = KeyState.valueBytesMax
         for write in commit.writes {
             guard let value = write.value else { continue }
-            guard value.readableBytes <= valueBytesMax else { return .tooLarge(limit: UInt64(valueBytesMax)) }
+            guard value.readableBytes <= valueBytesMax else { return .tooLarge(.valueBytes, valueBytesMax) }
             if let objection = write.metadata.objectionToUserValue { return objection }
         }
         return nil
@@ -79,7 +79,7 @@ private final class ClientCommitWork: Work {
         case .failed(let failure): failure
         case .partial: .timeout
         case .notRun, .lockLost, .busy: .overloaded
-        case .tooLarge: .tooLarge(limit: UInt64(TransactionLimits.bytesMax))
+        case .tooLarge: .tooLarge(.transactionBytes, TransactionLimits.bytesMax)
         case .key(.corrupt): .corrupt
         case .key, .abandoned: .badRequest("a key of the transaction cannot be written; nothing was changed")
         case .notAtomic: .notAtomic

@@ -66,7 +66,7 @@ extension Execution {
         let writes = pieces[pieces.startIndex]
         let rest = pieces.dropFirst()
         self.executor.store.ask(rest.isEmpty ? .commit(id, writes) : .add(id, writes)) { failure in
-            if failure == .tooLarge(limit: UInt64(TransactionLimits.bytesMax)) { return self.end(.tooLarge) }
+            if case .tooLarge(.transactionBytes, _) = failure { return self.end(.tooLarge) }
             if let failure { return self.fail(failure) }
             if rest.isEmpty { self.end(nil) } else { self.takeTurn { self.commit(rest, as: id) } }
         }

@@ -142,7 +142,7 @@ private final class KeyOperationWork: Work, RequestSender {
         case .failed(let failure): failure
         case .key(let error): Failure(error)
         case .partial: .timeout
-        case .tooLarge: .tooLarge(limit: UInt64(Collection.bytesMax))
+        case .tooLarge: .tooLarge(.collectionBytes, Collection.bytesMax)
         case .notRun, .lockLost, .busy, .notAtomic, .abandoned: .overloaded
         }
     }

@@ -9,7 +9,7 @@ extension KeyOperation {
     public var objection: Failure? {
         guard case .change(let change) = self else { return nil }
         guard change.edits.count <= CollectionChange.editsMax else {
-            return .tooLarge(limit: UInt64(Collection.bytesMax))
+            return .tooLarge(.collectionBytes, Collection.bytesMax)
         }
         for case .score(_, let score) in change.edits where score.isNaN {
             return .badRequest("a score must be a number")
@@ -171,9 +171,9 @@ extension Failure {
             case .wrongType: .badRequest("the key holds a value of a different type")
             case .notInteger: .badRequest("cannot increment: the value is not a 64-bit integer")
             case .overflow: .badRequest("the sum would overflow 64 bits; nothing was added")
-            case .valueTooLarge(let limit): .tooLarge(limit: UInt64(limit))
-            case .collectionTooLarge: .tooLarge(limit: UInt64(Collection.bytesMax))
-            case .largeCollection(.full): .tooLarge(limit: UInt64(CollectionLimits.large.bytesMax))
+            case .valueTooLarge(let limit): .tooLarge(.valueBytes, limit)
+            case .collectionTooLarge: .tooLarge(.collectionBytes, Collection.bytesMax)
+            case .largeCollection(.full): .tooLarge(.collectionBytes, CollectionLimits.large.bytesMax)
             case .largeCollection(let error): .badRequest(error.description)
             case .listTooLarge, .longList, .needsOwners: .longList
             case .corrupt, .deferred: .corrupt

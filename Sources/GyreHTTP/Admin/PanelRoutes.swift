@@ -1,5 +1,5 @@
+import GyreAdmin
 import GyreClient
-import GyreMessages
 import GyreReports
 import HTTPTypes
 
@@ -8,15 +8,15 @@ import HTTPTypes
 enum Panel: String, CaseIterable {
     case usage, top, clients, jobs, settings, report
 
-    /// The topic of the inquiry that is sent to the nodes. It determines the permission that the client needs.
-    var topic: Inquiry.Topic {
+    /// What the question that is sent to the nodes does. It determines the permission that the client needs.
+    var use: RequestUse {
         switch self {
-        case .usage: .usage
-        case .top: .hotKeys
-        case .clients: .connections
-        case .jobs: .jobs
-        case .settings: .settings
-        case .report: .report
+        case .usage: UsageQuestion().use
+        case .top: HotKeysQuestion(count: 0).use
+        case .clients: ConnectionsQuestion(count: 0).use
+        case .jobs: JobsQuestion().use
+        case .settings: SettingsQuestion().use
+        case .report: ReportQuestion().use
         }
     }
 }

@@ -22,23 +22,17 @@ final class ScrapeGauges: Sendable {
         for member in report.members { names[member.record.node] = member.record.name }
         self.state.withLock { state in
             Self.set(&state, "gyre_ring_epoch", Double(report.ringEpoch))
-            for counter in report.counters {
-                switch counter.name {
-                case "storage_tombstones" where report.hasDiskFigures:
-                    Self.set(&state, "gyre_tombstones", Double(counter.value))
-                case "tombstones_wait_for": Self.set(&state, "gyre_tombstones_wait_for", Double(counter.value))
-                case NodeStatus.transactionsOpen: Self.set(&state, "gyre_transactions_open", Double(counter.value))
-                default: break
-                }
-            }
-            Self.set(&state, "gyre_stopping", Double(report.counter(NodeStatus.stopping) ?? 0))
+            Self.set(&state, "gyre_tombstones_wait_for", Double(report.disk.collectorsMissing))
+            Self.set(&state, "gyre_transactions_open", Double(report.transactions.open))
+            Self.set(&state, "gyre_stopping", report.process.isStopping ? 1 : 0)
             Self.set(&state, "gyre_http_connections", Double(httpConnections))
             for word in ["joining", "normal", "leaving", "down", "removed"] {
                 let count = report.members.count { StatusSummary.word($0.record) == word }
                 Self.set(&state, "gyre_members", Double(count), by: ("state", word))
             }
             // Without an answer from the disk, these gauges keep their last values.
-            guard report.hasDiskFigures else { return }
+            guard report.disk.hasFigures else { return }
+            Self.set(&state, "gyre_tombstones", Double(report.disk.tombstones))
             Self.set(&state, "gyre_keys", Double(report.keys))
             Self.set(&state, "gyre_disk_bytes", Double(report.diskBytes))
             let backlogs = report.hints.map { (names[$0.target] ?? $0.target.description, $0) }

@@ -45,7 +45,7 @@ struct CollectionDocument {
     private mutating func note(_ name: String, _ make: (ByteBuffer) -> MemberEdit) throws(Refusal) {
         // Each name repeats its full path, so even a small document can produce edits above the size limit.
         self.bytes += name.utf8.count + MemberEdit.overheadBytes
-        guard self.bytes <= Collection.bytesMax else { throw Refusal(.tooLarge(limit: UInt64(Collection.bytesMax))) }
+        guard self.bytes <= Collection.bytesMax else { throw Refusal(.tooLarge(.collectionBytes, Collection.bytesMax)) }
         self.change.edits.append(make(ByteBuffer(string: name)))
     }
 

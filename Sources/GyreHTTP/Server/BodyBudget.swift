@@ -55,7 +55,7 @@ struct ReceivedBody: ~Copyable {
         var refusedBytes = 0
         for try await part in request.body {
             if refusal == nil, part.readableBytes > bytesMax - body.bytes.readableBytes {
-                refusal = Refusal(.tooLarge(limit: UInt64(bytesMax)))
+                refusal = Refusal(.tooLarge(.messageBytes, bytesMax))
             } else if refusal == nil, !budget.take(part.readableBytes) {
                 refusal = Refusal(.overloaded)
             }

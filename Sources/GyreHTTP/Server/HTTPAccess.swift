@@ -1,4 +1,5 @@
 import FoundationEssentials
+import GyreAdmin
 import GyreBase
 import GyreMessages
 import GyreSecurity
@@ -207,7 +208,7 @@ struct HTTPUse: Equatable {
         case .keyPage(let bucket): self.init(.bucket(.list, bucket.bytes), "list")
         case .keyDocument(let name): self.init(.bucket(.read, name.bucket), "get", key: name.key)
         case .changes(let bucket): self.init(bucket.map { .bucket(.list, $0.bytes) } ?? .everywhere(.list), "watch")
-        case .panel(let panel): self.init(panel.topic.accessNeed, panel.topic.name)
+        case .panel(let panel): self.init(panel.use.need, panel.use.name)
         case .repairProgress:
             self.init(.everywhere(.admin), isRead ? "repair progress" : "repair cancel", isChange: !isRead)
         case .fixed(let fixed):

@@ -57,7 +57,7 @@ struct HTTPRoutes: Sendable {
         var answer: Answer
         do {
             // If `Content-Length` is too large, refuse before receiving the body.
-            if tooLarge { throw Refusal(.tooLarge(limit: UInt64(self.limits.bodyBytesMax))) }
+            if tooLarge { throw Refusal(.tooLarge(.messageBytes, self.limits.bodyBytesMax)) }
             if request.headers[.expect]?.lowercased() == "100-continue" {
                 try await writer.writeInformationalHead(HTTPResponse(status: .continue))
             }

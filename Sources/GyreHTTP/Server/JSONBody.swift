@@ -18,7 +18,7 @@ enum JSONBody {
     /// Parses a body of at most `smallBytesMax`.
     static func small(_ body: ByteBuffer) throws(Refusal) -> JSONText {
         guard body.readableBytes <= Self.smallBytesMax else {
-            throw Refusal(.tooLarge(limit: UInt64(Self.smallBytesMax)))
+            throw Refusal(.tooLarge(.messageBytes, Self.smallBytesMax))
         }
         guard let document = JSONReader.read(body) else { throw Self.invalid }
         return document

@@ -1,5 +1,5 @@
 /// A request to view or change users, permissions or the access mode.
-public enum AccessRequest: Hashable, Sendable {
+public enum AccessRequest: Codable, Hashable, Sendable {
     /// Returns only the access mode of the cluster.
     case mode
     /// Set the mode of the cluster.
@@ -14,7 +14,7 @@ public enum AccessRequest: Hashable, Sendable {
 }
 
 /// The description of a user that clients may see. It never includes the hashes of secrets.
-public struct UserReport: Hashable, Sendable {
+public struct UserReport: Codable, Hashable, Sendable {
     public var name: UserName
     /// Whether the user may log in.
     public var isEnabled: Bool
@@ -42,7 +42,7 @@ public struct UserReport: Hashable, Sendable {
 }
 
 /// The response to an `AccessRequest`.
-public struct AccessReport: Hashable, Sendable {
+public struct AccessReport: Codable, Hashable, Sendable {
     /// The mode that is in force.
     public var mode: AccessMode
     /// The users that were requested or changed, sorted by name.

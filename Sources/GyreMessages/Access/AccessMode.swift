@@ -1,7 +1,7 @@
 public import GyreBase
 
 /// Whether the cluster requires authentication and enforces permissions.
-public enum AccessMode: UInt8, Hashable, Comparable, Sendable, CaseIterable {
+public enum AccessMode: UInt8, Codable, Hashable, Comparable, Sendable, CaseIterable {
     // On the wire and on disk; never renumber. Stricter modes have greater values.
     /// Any client that can reach a node may do everything.
     case off = 1

@@ -35,37 +35,20 @@ extension AdminRequest {
     public var accessNeed: AccessNeed {
         switch self {
         case .login: .nothing
-        // Every client needs these to route its requests and to learn the properties of its buckets.
-        case .status: .status
-        case .moment, .bucketShow, .ring(.report): .login
-        case .locate(let name), .explain(let name): .bucket(.read, name.bucket)
-        // Only a login is needed here, because each read and write in `ClientCommit.parts` is authorized separately.
-        case .transact: .login
+        // Each read and write in `ClientCommit.parts` is authorized separately.
+        case .moment, .transact: .login
         case .operate(let request): .bucket([.read, .write], request.name.bucket)
-        case .bucketList: .everywhere(.list)
-        case .bucketSet(let name, _): .bucket(.admin, name.bytes)
         // A clear also requires `list`, because its response counts keys and so reveals which keys existed.
         case .clear(let clear): .bucket([.write, .list], clear.bucket)
         // A partition has keys of all buckets.
         case .cut: .everywhere(.read)
-        case .repair, .repairCounts, .repairCancel, .ring: .everywhere(.admin)
-        case .access(let request): request.accessNeed
-        case .inquire(let inquiry) where inquiry.topic == .changes:
-            (try? FeedRequest(fieldBytes: inquiry.body))?.bucket.map { .bucket(.list, $0.bytes) } ?? .everywhere(.list)
-        case .inquire(let inquiry): inquiry.topic.accessNeed
+        case .changes(let request): request.bucket.map { .bucket(.list, $0.bytes) } ?? .everywhere(.list)
         case .relay(_, let request): request.accessNeed
-        }
-    }
-}
-
-extension AccessRequest {
-    /// The permission that this request requires.
-    public var accessNeed: AccessNeed {
-        switch self {
-        case .mode, .setMode, .users: .everywhere(.admin)
-        case .user(let name): .own(name)
-        case .change(let name, let changes, let mustBeNew):
-            !mustBeNew && changes.allSatisfy(\.isOwn) ? .own(name) : .everywhere(.admin)
+        case .keyCounts, .takeoverView: .everywhere(.admin)
+        // A question names its own permission, which replaces this one.
+        case .inquire, .status, .locate, .explain, .repair, .repairCounts, .repairCancel, .bucketList, .bucketShow,
+            .bucketSet, .ring, .access, .changeRegions, .regionBarrier, .strictRedis:
+            .everywhere(.admin)
         }
     }
 }

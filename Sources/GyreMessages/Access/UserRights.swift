@@ -90,7 +90,7 @@ public struct UserRights: Hashable, Sendable {
 }
 
 /// One change to a user.
-public enum UserChange: Hashable, Sendable {
+public enum UserChange: Codable, Hashable, Sendable {
     /// Allows the user to log in.
     case enable
     /// Prevents the user from logging in, regardless of its grants.

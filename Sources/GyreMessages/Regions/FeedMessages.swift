@@ -60,7 +60,7 @@ public struct FeedRequest: Field, Hashable, Sendable {
     }
 
     /// This request, wrapped in an inquiry.
-    public var request: ClientRequest { .admin(.inquire(Inquiry(topic: .changes, body: self.fieldBytes))) }
+    public var request: ClientRequest { .admin(.changes(self)) }
 }
 
 /// A key that has changed.

@@ -29,15 +29,6 @@ public struct RegionChange: Field, Hashable, Sendable {
         if reader.readableBytes > 0 { self.isForced = try reader.read() }
         if reader.readableBytes > 0 { self.home = try HomeChoice(decoding: &reader) }
     }
-
-    /// This change, wrapped in an inquiry.
-    public var request: ClientRequest { .admin(.inquire(Inquiry(topic: .changeRegions, body: self.fieldBytes))) }
-}
-
-extension ClientRequest {
-    /// A request that waits until every region has received all writes made in any region before the request. It also
-    /// waits for the writes made during that delivery.
-    public static let regionBarrier = Self.admin(.inquire(Inquiry(topic: .regionBarrier, body: ByteBuffer())))
 }
 
 /// The link to another region, as one node knows it.

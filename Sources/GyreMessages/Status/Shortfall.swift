@@ -22,35 +22,16 @@ public struct Shortfall: OptionSet, Hashable, Sendable {
     public let rawValue: UInt8
 
     public init(rawValue: UInt8) { self.rawValue = rawValue }
-
-    /// What a node's own status counters say about it.
-    public init(_ counters: [NodeStatus.Counter]) {
-        self = []
-        for counter in counters where counter.value > 0 {
-            switch counter.name {
-            case NodeStatus.storeDamaged: self.insert(.damagedFile)
-            case NodeStatus.storeVerifying: self.insert(.verifying)
-            case NodeStatus.gapLeaves, NodeStatus.corruptKeys: self.insert(.lostRecords)
-            case NodeStatus.storeOutdated: self.insert(.outdated)
-            case NodeStatus.rebuildingDisk: self.insert(.rebuilding)
-            case NodeStatus.catchingUp: self.insert(.catchingUp)
-            case NodeStatus.unsavedFile: self.insert(.unsavedFile)
-            default: break
-            }
-        }
-    }
 }
 
-extension NodeStatus {
-    /// The counter that is 1 while the node rebuilds a lost disk.
-    public static let rebuildingDisk = "rebuilding_disk"
-    /// The counter that is 1 while the node knows that other nodes have writes for it.
-    public static let catchingUp = "catching_up"
-    /// The counter that is 1 while only the node's process has the contents of a deleted file.
-    public static let unsavedFile = "unsaved_file"
-    /// The prefix of the counter that is 1 while the node has a lasting backlog for another. That node's ID follows.
-    public static let backlogPrefix = "backlog_for_"
-
+extension NodeStatus.Damage {
     /// What the node knows that it lacks.
-    public var shortfall: Shortfall { Shortfall(self.counters) }
+    public var shortfall: Shortfall {
+        let causes: [(applies: Bool, Shortfall)] = [
+            (self.hasDamagedFile, .damagedFile), (self.isVerifying, .verifying),
+            (self.gapLeaves > 0 || self.corruptKeys > 0, .lostRecords), (self.isOutdated, .outdated),
+            (self.isRebuilding, .rebuilding), (self.isCatchingUp, .catchingUp), (self.hasUnsavedFile, .unsavedFile),
+        ]
+        return Shortfall(causes.filter(\.applies).map(\.1))
+    }
 }

@@ -1,7 +1,7 @@
 /// Why a node that is waiting to join does not take over from a dead owner with another name yet.
 ///
 /// The raw values are sent in status reports. Never renumber them.
-public enum TakeoverObstacle: UInt64, Hashable, Sendable {
+public enum TakeoverObstacle: UInt64, Codable, Hashable, Sendable {
     /// The node runs with `--replace-after off`.
     case disabled = 1
     /// A second owner is down, unreachable or removed.
@@ -22,15 +22,4 @@ public enum TakeoverObstacle: UInt64, Hashable, Sendable {
     case otherCandidate = 9
     /// Not all owners have considered the node dead for `--replace-after`.
     case delay = 10
-
-    /// The status counter whose value is the obstacle.
-    public static let counter = "takeover_obstacle"
-    /// The status counter for the rest of the delay.
-    public static let delayCounter = "takeover_delay_milliseconds"
-
-    /// The obstacle that a node reports; nil if it is not waiting beside a dead owner.
-    public init?(_ report: NodeStatus) {
-        guard let counter = report.counters.first(where: { $0.name == Self.counter }) else { return nil }
-        self.init(rawValue: counter.value)
-    }
 }

@@ -1,5 +1,5 @@
 /// Whether the strict guarantee of a bucket holds, and if not, why.
-public enum StrictGuarantee: UInt8, CaseIterable, Sendable {
+public enum StrictGuarantee: UInt8, Codable, CaseIterable, Sendable {
     // On the wire; never renumber.
     /// The guarantee holds.
     case inForce = 1
@@ -51,7 +51,7 @@ public enum StrictGuarantee: UInt8, CaseIterable, Sendable {
 }
 
 /// The effective strictness of a bucket on the answering node, given the settings and the size of the cluster.
-public struct BucketStrictness: Hashable, Sendable {
+public struct BucketStrictness: Codable, Hashable, Sendable {
     /// Whether fallbacks may stand in for the bucket's owners.
     public let isSloppy: Bool
     /// The state of the strict guarantee.

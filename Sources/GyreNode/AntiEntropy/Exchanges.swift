@@ -33,7 +33,6 @@ final class Exchanges<Host: ExchangeHost & ~Copyable> {
     /// The number of exchanges that this node leads.
     var count: Int { self.led.count }
     var servedTags: [UInt64] { self.served.tags }
-    var throttleLevel: Int { self.throttle.level }
 
     /// The tags of the exchanges that this node leads within its region.
     var localTags: [UInt64] {

@@ -176,6 +176,10 @@ final class Repairs<Host: RepairHost & ~Copyable> {
                 "partition \(partition) does not exist; partitions are numbered 0 to \(host.options.partitionCount - 1)"
             return host.answer(target, .failed(.badRequest(reason)))
         }
+        if let bucket = request.bucket, bucket.readableBytes > ObjectName.bucketBytesMax {
+            let reason = "a bucket name must be at most \(ObjectName.bucketBytesMax) bytes long"
+            return host.answer(target, .failed(.badRequest(reason)))
+        }
         if let node = request.node, !host.ring.members.contains(where: { $0.node == node }) {
             return host.answer(target, .failed(.badRequest("node \(host.nameOf(node)) does not own any partitions")))
         }

@@ -78,13 +78,9 @@ extension Node {
         self.now.instant < self.authors.longContext.until ? self.authors.longContext.name : nil
     }
 
-    /// The counters with which `gyre status` warns about a long context.
-    var longContextCounters: [NodeStatus.Counter] {
-        guard let name = self.longContextKey else { return [] }
-        return [
-            NodeStatus.Counter(
-                name: NodeStatus.longContextEntries, value: UInt64(self.authors.longContext.entries)),
-            NodeStatus.Counter(name: NodeStatus.longContextToken, value: name.token.rawValue),
-        ]
+    var longContextStatus: NodeStatus.LongContext? {
+        self.longContextKey.map {
+            NodeStatus.LongContext(entries: UInt64(self.authors.longContext.entries), token: $0.token)
+        }
     }
 }

@@ -79,14 +79,13 @@ extension Node {
         self.event(.clocksDisagree(self.clocks.isDisputeReported))
     }
 
-    /// The counters with which `gyre status` shows the agreement of the clocks.
-    var timeCounters: [NodeStatus.Counter] {
-        var dispute: UInt64 = 0
-        if case .disputed(let milliseconds) = self.clocks.cluster.agreement { dispute = UInt64(milliseconds) }
-        let isConfirmed = self.clocks.cluster.agreement == .confirmed
-        return [
-            NodeStatus.Counter(name: NodeStatus.clockUnconfirmed, value: isConfirmed ? 0 : 1),
-            NodeStatus.Counter(name: NodeStatus.clockDispute, value: dispute),
-        ]
+    var clockStatus: NodeStatus.Clock {
+        var clock = NodeStatus.Clock()
+        clock.clusterTime = self.clusterTime(at: self.now)
+        clock.aheadMilliseconds = Int64(self.clocks.cluster.localDifference)
+        if case .disputed(let milliseconds) = self.clocks.cluster.agreement {
+            clock.disputeMilliseconds = UInt64(milliseconds)
+        }
+        return clock
     }
 }

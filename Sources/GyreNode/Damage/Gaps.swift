@@ -131,16 +131,14 @@ final class Gaps<Host: GapHost & ~Copyable> {
         return summary
     }
 
-    /// The counters for `gyre status`, without those that are 0.
-    var statusCounters: [NodeStatus.Counter] {
-        let isBlocked = self.corruptKeys.isBlocked || self.partitions.keys.contains { self.isBlocked($0) }
-        let values = [
-            (NodeStatus.gapLeaves, self.partitions.values.reduce(0) { $0 + $1.open.count }),
-            (NodeStatus.corruptKeys, self.corruptKeys.count),
-            (NodeStatus.healingBlocked, isBlocked ? 1 : 0),
-            (NodeStatus.storeOutdated, self.mayHaveRevived ? 1 : 0),
-        ]
-        return values.filter { $0.1 > 0 }.map { NodeStatus.Counter(name: $0.0, value: UInt64($0.1)) }
+    /// The part of the node's damage that the gaps account for.
+    var status: NodeStatus.Damage {
+        var damage = NodeStatus.Damage()
+        damage.gapLeaves = UInt64(self.partitions.values.reduce(0) { $0 + $1.open.count })
+        damage.corruptKeys = UInt64(self.corruptKeys.count)
+        damage.isHealingBlocked = self.corruptKeys.isBlocked || self.partitions.keys.contains { self.isBlocked($0) }
+        damage.isOutdated = self.mayHaveRevived
+        return damage
     }
 
     func checkInvariants() throws(InvariantViolation) {

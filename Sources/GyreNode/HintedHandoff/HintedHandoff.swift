@@ -77,7 +77,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
     }
 
     var deliveryTags: [UInt64] { self.deliveries.tags }
-    var statusCounters: [NodeStatus.Counter] { self.missedWrites.counters }
+    var missedPartitions: [NodeID: UInt64] { self.missedWrites.partitionCounts }
 
     func hasHints(for node: NodeID) -> Bool { self.index(of: node) != nil }
 

@@ -76,12 +76,9 @@ public struct MissedWrites: Sendable {
         if self.targets[index].comparisonsInFlight == 0 { self.targets.remove(at: index) }
     }
 
-    /// The counters for `gyre status`.
-    var counters: [NodeStatus.Counter] {
-        self.nodes.map { node in
-            NodeStatus.Counter(
-                name: NodeStatus.missedPartitions + node.description, value: UInt64(self.remaining(for: node)))
-        }
+    /// The number of partitions that each node has yet to compare.
+    var partitionCounts: [NodeID: UInt64] {
+        Dictionary(uniqueKeysWithValues: self.nodes.map { ($0, UInt64(self.remaining(for: $0))) })
     }
 
     // MARK: - On disk

@@ -38,7 +38,7 @@ extension Node {
     public var damage: DamageSummary { self.gaps.summary(self.trees.shape) }
 
     /// Why this replica may lack acknowledged writes. The node does not know about damaged files.
-    public var shortfall: Shortfall { Shortfall(self.shortfallCounters) }
+    public var shortfall: Shortfall { self.damageStatus.shortfall }
 
     /// Whether the key with this token lies in a gap, where a missing record proves nothing.
     @inline(__always)

@@ -41,7 +41,7 @@ extension Node {
     mutating func requestKeyCounts(of bucket: ByteBuffer, from peers: [NodeID], tag: UInt64, timeout: TimeSpan) {
         let milliseconds = UInt32(clamping: max(1, timeout.wholeMilliseconds))
         for node in peers {
-            let request = ClientRequest.admin(.relay(node, KeyCounts.request(for: bucket)))
+            let request = ClientRequest.admin(.relay(node, .keyCounts(bucket)))
             self.send(node, .forward(tag: tag, timeoutMilliseconds: milliseconds, request))
         }
     }

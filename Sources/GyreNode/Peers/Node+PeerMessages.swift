@@ -75,7 +75,7 @@ extension Node {
         case .strictness(let message): self.onStrictness(from: node, message)
         case .access(let message): self.onAccess(from: node, message)
         // The shell manages subscribers, so it handles this message itself.
-        case .published: break
+        case .redis: break
         case .region(let message): self.onRegion(from: node, message)
         case .ring(let message): self.onRing(from: node, message)
         case .list(let tag, let question): self.list(question, for: node, tag)

@@ -55,9 +55,9 @@ struct Clocks {
 /// The status requests that wait for the disk's statistics.
 struct StatusQueue {
     /// The requests that arrived during the current disk query, and wait for the next one.
-    var askers: [ReplyTarget] = []
+    var askers: [StatusAsker] = []
     /// The requests that wait for the current disk query.
-    var served: [ReplyTarget] = []
+    var served: [StatusAsker] = []
     /// When the current disk query began.
     var lookingSince: Instant?
 }

@@ -27,7 +27,8 @@ extension Node {
 
     private mutating func onAdmin(_ request: AdminRequest, _ target: ReplyTarget, timeout: TimeSpan) {
         switch request {
-        case .status: self.startStatus(target)
+        case .status: self.startStatus(StatusAsker(target: target, isForTakeover: false))
+        case .takeoverView: self.startStatus(StatusAsker(target: target, isForTakeover: true))
         case .locate(let name):
             let partition = self.ring.partition(of: name.token)
             let report = LocationReport(
@@ -45,22 +46,18 @@ extension Node {
         case .moment(let date, let isExact): self.tellMoment(after: date, isExact: isExact, target, timeout: timeout)
         case .clear(let clear): self.startClear(clear, target, timeout: timeout)
         case .access(let request): self.onAccess(request, target)
-        case .transact: self.answer(target, .failed(.badRequest("a transaction cannot be forwarded to another node")))
-        case .operate:
-            self.answer(target, .failed(.badRequest("a key operation must be sent directly over a client connection")))
-        case .inquire(let inquiry) where inquiry.topic == .keyCounts:
-            self.answerAfterTransactions(
-                .count(inquiry.body, target), about: Token(rawValue: 0)...Token(rawValue: .max))
-        case .inquire(let inquiry) where [.changeRegions, .regionBarrier, .changes].contains(inquiry.topic):
-            self.onRegionInquiry(inquiry, target, timeout: timeout)
-        case .inquire(let inquiry) where [.strictRedisOn, .strictRedisOff].contains(inquiry.topic):
-            self.setStrictRedis(inquiry.topic == .strictRedisOn, target)
-        case .inquire:
-            self.answer(target, .failed(.badRequest("an inquiry must be sent directly over a client connection")))
+        case .changeRegions(let change):
+            if let deadline = self.regionDeadline(for: target, timeout) { self.change(change, target, until: deadline) }
+        case .regionBarrier:
+            if let deadline = self.regionDeadline(for: target, timeout) { self.beginBarrier(target, until: deadline) }
+        case .changes(let feed):
+            if let deadline = self.regionDeadline(for: target, timeout) { self.beginFeed(feed, target, until: deadline) }
+        case .strictRedis(let isOn): self.setStrictRedis(isOn, target)
+        case .keyCounts(let bucket):
+            self.answerAfterTransactions(.count(bucket, target), about: Token(rawValue: 0)...Token(rawValue: .max))
         case .relay(let node, let request): self.relay(request, to: node, target, timeout: timeout)
-        case .login:
-            // The connection tracks the authenticated user. The node does not.
-            self.answer(target, .failed(.badRequest("an authentication request cannot be forwarded to another node")))
+        case .transact, .operate, .inquire, .login:
+            self.answer(target, .failed(.badRequest("this request must be sent directly over a client connection")))
         }
     }
 
@@ -211,20 +208,20 @@ extension Node {
         let valueBytes = put.value.readableBytes
         if valueBytes > self.options.valueBytesMax {
             guard Collection.Kind(put.metadata) != nil else {
-                return .tooLarge(limit: UInt64(self.options.valueBytesMax))
+                return .tooLarge(.valueBytes, self.options.valueBytesMax)
             }
             // A merge can grow a collection past the limit. Writing it back after a read must be allowed, or it could
             // never shrink.
             let mayBeLarger = put.skipsClientLimits || put.metadata.trim != nil
             if put.time == nil, !mayBeLarger, valueBytes > Collection.bytesMax {
-                return .tooLarge(limit: UInt64(Collection.bytesMax))
+                return .tooLarge(.collectionBytes, Collection.bytesMax)
             }
             if mayBeLarger, valueBytes > Siblings.restoredBytesMax {
-                return .tooLarge(limit: UInt64(Siblings.restoredBytesMax))
+                return .tooLarge(.recordBytes, Siblings.restoredBytesMax)
             }
         }
         if let failure = self.refusal(ofLarge: put) { return failure }
-        if put.metadata.hasTooManyFields { return .tooLarge(limit: UInt64(VersionMetadata.fieldsMax)) }
+        if put.metadata.hasTooManyFields { return .tooLarge(.metadataFields, VersionMetadata.fieldsMax) }
         if let failure = Self.refusal(ofJournalEntry: put) { return failure }
         return self.writes.silentBytes >= self.options.recordBytesMax ? .overloaded : nil
     }

@@ -77,14 +77,12 @@ extension Node {
         self.backlogs.recompute()
     }
 
-    /// The status counters from which `Shortfall` is derived, except those about damaged files.
-    var shortfallCounters: [NodeStatus.Counter] {
-        let flags = [
-            (NodeStatus.storeVerifying, self.trees.isSurveying),
-            (NodeStatus.rebuildingDisk, self.repairs.mustRebuild),
-            (NodeStatus.catchingUp, self.backlogs.catchingUp.contains(self.me)),
-        ]
-        let names = flags.filter(\.1).map(\.0) + self.backlogs.own.map { NodeStatus.backlogPrefix + $0.description }
-        return self.gaps.statusCounters + names.map { NodeStatus.Counter(name: $0, value: 1) }
+    /// What the node lacks, apart from damaged files.
+    var damageStatus: NodeStatus.Damage {
+        var damage = self.gaps.status
+        damage.isVerifying = self.trees.isSurveying
+        damage.isRebuilding = self.repairs.mustRebuild
+        damage.isCatchingUp = self.backlogs.catchingUp.contains(self.me)
+        return damage
     }
 }

@@ -250,7 +250,7 @@ extension Node {
 
     /// Handles the response to a forwarded request.
     mutating func onForwarded(from node: NodeID, _ tag: UInt64, _ response: ClientResponse) {
-        if tag == Takeover.tag { return self.noteDead(response, from: node) }
+        if tag == Takeover.tag { return self.noteView(response, from: node) }
         let kind = OperationKind(tag: tag)
         if kind == .list || kind == .clear { return self.onKeyCounts(from: node, tag, response) }
         let isDone = if case .failed = response { false } else { true }

@@ -85,10 +85,9 @@ extension Node {
         case .moment, .cut(.take): return expectsMembers || self.expectsOwners(toList: nil)
         case .relay(let node, _): return isConnecting && self.startup.expects(node)
         case .ring(let ring): return expectsMembers && ring != .report
-        case .inquire(let inquiry): return expectsMembers && inquiry.topic == .changes
-        case .explain, .repair, .access(.setMode): return expectsMembers
+        case .changes, .explain, .repair, .access(.setMode): return expectsMembers
         case .status, .locate, .repairCounts, .repairCancel, .bucketList, .bucketShow, .bucketSet, .cut,
-            .access,
+            .access, .inquire, .changeRegions, .regionBarrier, .strictRedis, .keyCounts, .takeoverView,
             .transact, .operate, .login:
             return false
         }

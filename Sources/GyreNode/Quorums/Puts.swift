@@ -282,7 +282,8 @@ extension Node {
         case .hintsFull:
             self.counters.hintsRefused += 1
             failure = .overloaded
-        case .tooManySiblings(let limit), .recordTooLarge(let limit): failure = .tooLarge(limit: UInt64(limit))
+        case .tooManySiblings(let limit): failure = .tooLarge(.siblings, Int(limit))
+        case .recordTooLarge(let limit): failure = .tooLarge(.recordBytes, Int(limit))
         case .corrupt, .dotCovered, .malformed:
             // The local record does not reliably show the key's history, so another owner coordinates the write.
             if refusal == .corrupt { self.beginHeal(operation.name) }

@@ -49,7 +49,7 @@ final class Flush {
 /// never reaches zero, but a barrier still completes.
 extension Node {
     mutating func beginBarrier(_ target: ReplyTarget, homes: [BucketRecord] = [], until deadline: Instant) {
-        if self.regions.staged.records.isEmpty { return self.answer(target, .inquired(ByteBuffer())) }
+        if self.regions.staged.records.isEmpty { return self.answer(target, .done) }
         guard self.regions.barriers.count < 16 || !homes.isEmpty else {
             return self.answer(target, .failed(.overloaded))
         }
@@ -98,7 +98,7 @@ extension Node {
 
     private mutating func end(_ barrier: Barrier, isPassed: Bool) {
         self.regions.barriers.removeAll { $0 === barrier }
-        self.answer(barrier.target, isPassed ? .inquired(ByteBuffer()) : .failed(.timeout))
+        self.answer(barrier.target, isPassed ? .done : .failed(.timeout))
         for record in barrier.homes where isPassed && self.buckets.staged[record.name] == record {
             if record.properties.home?.isMoving == true {
                 self.changeBucket(record.name, [.home(BucketHome(self.regions.name))], .nobody)

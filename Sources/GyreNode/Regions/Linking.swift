@@ -68,7 +68,7 @@ extension Node {
     }
 
     mutating func answerWhenKept(_ target: ReplyTarget) {
-        if self.regions.table == self.regions.staged { return self.answer(target, .inquired(ByteBuffer())) }
+        if self.regions.table == self.regions.staged { return self.answer(target, .done) }
         self.regions.operators.append(target)
     }
 

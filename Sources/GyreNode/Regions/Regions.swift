@@ -33,18 +33,15 @@ extension Node {
     /// Whether `node` is a reachable member, or a connected node of another region.
     func canTell(_ node: NodeID) -> Bool { self.isReachable(node) || self.regions.connection(to: node) != nil }
 
-    mutating func onRegionInquiry(_ inquiry: Inquiry, _ target: ReplyTarget, timeout: TimeSpan) {
-        if self.isNoMember { return self.answer(target, .failed(.notMember)) }
+    /// The deadline of a request about regions or the change feed. If this node is not a member, it refuses the request
+    /// and returns nil.
+    mutating func regionDeadline(for target: ReplyTarget, _ timeout: TimeSpan) -> Instant? {
+        guard !self.isNoMember else {
+            self.answer(target, .failed(.notMember))
+            return nil
+        }
         // Time out early, so that the client receives the reason before its own timeout.
-        let deadline = self.now.instant.advanced(by: min(timeout, self.options.timeoutMost) / 10 * 9)
-        if inquiry.topic == .regionBarrier { return self.beginBarrier(target, until: deadline) }
-        do {
-            if inquiry.topic == .changes {
-                self.beginFeed(try FeedRequest(fieldBytes: inquiry.body), target, until: deadline)
-            } else {
-                self.change(try RegionChange(fieldBytes: inquiry.body), target, until: deadline)
-            }
-        } catch { self.answer(target, .failed(.badRequest("cannot decode the request: \(error)"))) }
+        return self.now.instant.advanced(by: min(timeout, self.options.timeoutMost) / 10 * 9)
     }
 
     /// Handles a region message from another node or from this one.
@@ -168,7 +165,7 @@ extension Node {
         state.keeping = nil
         if hasNews { self.followTable() }
         guard state.table == state.staged else { return self.keepRegions() }
-        for target in state.operators { self.answer(target, .inquired(ByteBuffer())) }
+        for target in state.operators { self.answer(target, .done) }
         state.operators = []
     }
 

@@ -32,7 +32,7 @@ extension Node {
         case .replayed(let tag, let outcome): self.onReplayed(tag, outcome)
         case .publish(let channel, let message):
             for connection in self.partners {
-                self.say(.published(channel: channel, message: message), over: connection)
+                self.say(.redis(.published(channel: channel, message: message)), over: connection)
             }
         }
     }
@@ -167,7 +167,7 @@ extension Node {
             self.onRemoteQuestion(question, of: Int(partition), from: hello.node, tag, step)
         case .exchanged(let tag, let step, let answer):
             self.exchanges.onAnswer(from: hello.node, tag, step, answer, &self)
-        case .published(let channel, let message): self.event(.published(channel: channel, message: message))
+        case .redis(.published(let channel, let message)): self.event(.published(channel: channel, message: message))
         case .buckets(let message):
             let before = self.buckets.table.hash
             self.onBuckets(from: hello.node, message)

@@ -59,21 +59,26 @@ extension Node {
             partitionsToFinish: sync.waiting.count)
     }
 
-    /// The status counters for the recent progress of the fetches and of a rebuild.
-    var fetchFigures: [(name: String, value: UInt64)] {
-        var figures: [(name: String, value: UInt64)] = []
-        if let left = self.repairs.rebuildComparisonsLeft {
-            figures.append((NodeStatus.rebuildComparisons, UInt64(left)))
+    var transferStatus: NodeStatus.Transfers {
+        let report = self.ringReport()
+        var transfers = NodeStatus.Transfers()
+        transfers.isRingChanging = report.isChanging
+        transfers.partitionsGained = report.partitionsGained
+        transfers.partitionsMissing = report.partitionsMissing
+        transfers.partitionsForeign = report.partitionsForeign
+        transfers.bytesFetched = report.bytesFetched
+        transfers.keysFetched = report.keysFetched
+        transfers.elapsedMilliseconds = report.elapsedMilliseconds
+        transfers.rebuildComparisons = self.repairs.rebuildComparisonsLeft.map { UInt64($0) }
+        transfers.pace = self.transferPace
+        guard let sync = self.ringChange.sync, !sync.waiting.isEmpty else { return transfers }
+        if sync.bytesLacking > 0 {
+            transfers.bytesLacking = sync.bytesLacking
+        } else {
+            let latest = self.sample(of: sync)
+            transfers.bytesPerSecond = sync.recent.bytesPerSecond(until: latest)
+            transfers.secondsLeft = sync.recent.secondsLeft(after: latest)
         }
-        guard let sync = self.ringChange.sync, !sync.waiting.isEmpty else { return figures }
-        guard sync.bytesLacking == 0 else {
-            return figures + [(NodeStatus.transferRate, 0), (NodeStatus.transferBytesLacking, sync.bytesLacking)]
-        }
-        let latest = self.sample(of: sync)
-        figures.append((NodeStatus.transferRate, sync.recent.bytesPerSecond(until: latest)))
-        if let seconds = sync.recent.secondsLeft(after: latest) {
-            figures.append((NodeStatus.transferSecondsLeft, seconds))
-        }
-        return figures
+        return transfers
     }
 }

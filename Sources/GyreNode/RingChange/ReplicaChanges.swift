@@ -47,15 +47,4 @@ extension Node {
         self.visit(.changeProposed)
         self.keepRing(proposal)
     }
-
-    /// The N, R and W that this node was started with, for the status report. The ring's N may have changed since.
-    var settingFigures: [(name: String, value: UInt64)] {
-        let settings = self.options.quorum
-        let all: [(Quorum.Given, String, Int)] = [
-            (.replicas, NodeStatus.replicasSetting, settings.replicas),
-            (.reads, NodeStatus.readsSetting, settings.reads),
-            (.writes, NodeStatus.writesSetting, settings.writes),
-        ]
-        return all.filter { settings.given.contains($0.0) }.map { ($0.1, UInt64($0.2)) }
-    }
 }

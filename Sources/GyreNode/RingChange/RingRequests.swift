@@ -303,26 +303,6 @@ extension Node {
         return shown
     }
 
-    /// The status counters for ring changes and partition transfers.
-    func transferFigures() -> [(name: String, value: UInt64)] {
-        let report = self.ringReport()
-        return [
-            (NodeStatus.ringChanging, report.state.next == nil ? 0 : 1), ("transfer_bytes", report.bytesFetched),
-            ("transfer_keys", report.keysFetched), ("transfer_milliseconds", report.elapsedMilliseconds),
-            ("transfer_partitions_foreign", report.partitionsForeign),
-            ("transfer_partitions_gained", report.partitionsGained),
-            ("transfer_partitions_missing", report.partitionsMissing),
-            ("transfer_throttle", UInt64(self.exchanges.throttleLevel)),
-            (NodeStatus.smallestWrites, UInt64(self.smallestWrites)),
-        ] + self.fetchFigures + self.deadFigures() + self.unreachableFigures + self.settingFigures
-    }
-
-    /// A status counter for each member that is not known to be dead, but to which this node cannot send requests.
-    private var unreachableFigures: [(name: String, value: UInt64)] {
-        self.membership.members.filter { self.membership.isAlive($0.node) && !self.isReachable($0.node) }
-            .map { (NodeStatus.unreachablePrefix + $0.node.description, 1) }
-    }
-
     /// The number of partitions that this node stores but does not own. This visits every partition.
     private var foreignPartitions: Int {
         guard self.ringChange.state.version > 0, !self.ring.members.isEmpty else { return 0 }

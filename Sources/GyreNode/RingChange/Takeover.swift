@@ -23,10 +23,11 @@ extension Node {
         self.takeOverIfDue()
     }
 
-    /// Requests the status of those `nodes` that are reachable. `noteDead` receives the replies.
-    mutating func askForStatus(_ nodes: [NodeID]) {
+    /// Requests the `TakeoverView` of those `nodes` that are reachable. `noteView` receives the replies.
+    mutating func askForViews(_ nodes: [NodeID]) {
+        let request: AdminRequest = self.hasAdoptedCurrent ? .takeoverView : .status
         for node in nodes where self.isReachable(node) {
-            self.send(node, .forward(tag: Takeover.tag, timeoutMilliseconds: 1_000, .admin(.status)))
+            self.send(node, .forward(tag: Takeover.tag, timeoutMilliseconds: 1_000, .admin(request)))
         }
     }
 
@@ -119,21 +120,20 @@ extension Node {
         self.announceLocalRecord()
     }
 
-    /// Reads from a member's status report what it knows about this node's takeover or about the dead node.
-    mutating func noteDead(_ response: ClientResponse, from node: NodeID) {
-        guard case .status(let report) = response else { return }
-        self.noteConfirmation(in: report, from: node)
-        self.ringChange.takeover.note(report, from: node, at: self.now.instant)
-    }
-
-    /// The status counters for how long this node has considered each dead member dead.
-    func deadFigures() -> [(name: String, value: UInt64)] {
-        self.membership.members.compactMap { record in
-            guard record.state != .removed, let span = self.membership.deadTime(of: record.node, at: self.now.instant)
-            else {
-                return nil
-            }
-            return (NodeStatus.deadMilliseconds + record.node.description, UInt64(max(0, span.wholeMilliseconds)))
+    /// Records what a member knows about this node's takeover or about the dead node.
+    mutating func noteView(_ response: ClientResponse, from node: NodeID) {
+        let view: TakeoverView
+        switch response {
+        case .takeoverView(let received): view = received
+        case .status(let status) where !self.hasAdoptedCurrent:
+            // The previous release reports only which records it knows.
+            let version = status.members.first { $0.record.node == self.me }?.record.recordVersion
+            view = TakeoverView(status, storedVersions: version.map { [self.me: $0] } ?? [:])
+        default: return
         }
+        if let version = view.storedVersions[self.me] {
+            self.ringChange.completion?.note(storedVersion: version, at: node)
+        }
+        self.ringChange.takeover.note(view, from: node, at: self.now.instant)
     }
 }

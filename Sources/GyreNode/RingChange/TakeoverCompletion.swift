@@ -62,9 +62,6 @@ enum TakeoverWork {
 /// The old node may return at any time, with its data and its promises. At most one of the two nodes may therefore count
 /// toward quorums, and the new one only when it can no longer give the position back.
 extension Node {
-    /// The prefix of the status counter by which a member confirms a takeover. The new node's ID follows the prefix.
-    private static let confirmationCounter = "takeover_stored_"
-
     /// Whether any member is taking over. Ring changes then wait, because the acknowledgments of the new node would
     /// count for the old one.
     var isTakeoverPending: Bool { self.membership.members.contains(where: \.isTakingOver) }
@@ -100,7 +97,7 @@ extension Node {
             return self.giveBackPlace()
         }
         let awaited = self.takeoverWitnesses.filter { !completion.isConfirmed(by: $0) }
-        if completion.takeTurnToAsk(at: self.now.instant) { self.askForStatus(awaited) }
+        if completion.takeTurnToAsk(at: self.now.instant) { self.askForViews(awaited) }
         if awaited.isEmpty, self.repairs.hasComparedAll {
             if completion.phase == .copying {
                 completion.phase = .comparing
@@ -119,16 +116,6 @@ extension Node {
         let owners = Set(self.baseOwners.map(\.node))
         let members = self.membership.members.map(\.node).filter(self.membership.isAlive)
         return owners.union(members).filter { $0 != self.me && !self.ringChange.roster.isGone($0) }.sorted()
-    }
-
-    /// Reads from a member's status report whether it has stored this node's takeover.
-    mutating func noteConfirmation(in report: NodeStatus, from node: NodeID) {
-        var version = report.counters.first { $0.name == Self.confirmationCounter + self.me.description }?.value
-        // The previous release reports only what it knows.
-        if !self.hasAdoptedCurrent {
-            version = version ?? report.members.first { $0.record.node == self.me }?.record.recordVersion
-        }
-        if let version { self.ringChange.completion?.note(storedVersion: version, at: node) }
     }
 
     private func hasPosition(_ node: NodeID) -> Bool {
@@ -166,13 +153,11 @@ extension Node {
         self.store(.keep(tag, document: .ring, self.ringChange.staged.document))
     }
 
-    /// The status counters that confirm takeovers. None is confirmed while it has a rival, so at most one becomes final.
-    var takeoverConfirmations: [NodeStatus.Counter] {
-        self.ringChange.storedTakeovers.versions.sorted { $0.key < $1.key }.compactMap { node, version in
-            guard let record = self.membership.record(of: node), record.isTakingOver, self.hasPosition(node),
-                self.rivals(of: record).isEmpty
-            else { return nil }
-            return NodeStatus.Counter(name: Self.confirmationCounter + node.description, value: version)
+    /// The takeovers that this node confirms. None is confirmed while it has a rival, so at most one becomes final.
+    var confirmedTakeovers: [NodeID: UInt64] {
+        self.ringChange.storedTakeovers.versions.filter { node, _ in
+            guard let record = self.membership.record(of: node) else { return false }
+            return record.isTakingOver && self.hasPosition(node) && self.rivals(of: record).isEmpty
         }
     }
 }

@@ -4,7 +4,7 @@ import GyreMessages
 import GyreRing
 import GyreStorage
 
-/// What a waiting node knows about a dead owner from the status reports of the other members.
+/// What a waiting node knows about a dead owner from the reports of the other members.
 struct Takeover {
     /// The conclusions from one member's report.
     struct Report {
@@ -18,7 +18,7 @@ struct Takeover {
         let receivedAt: Instant
     }
 
-    /// The tag of the status requests to the other members. No operation uses this tag.
+    /// The tag of the requests to the other members. No operation uses this tag.
     static let tag: UInt64 = 0
     /// How often the other members are asked. `lookInterval` is how often the conditions for a takeover are checked.
     private static let askInterval = TimeSpan.seconds(2)
@@ -46,15 +46,11 @@ struct Takeover {
         return true
     }
 
-    mutating func note(_ report: NodeStatus, from node: NodeID, at now: Instant) {
+    mutating func note(_ view: TakeoverView, from node: NodeID, at now: Instant) {
         guard let old = self.old else { return }
-        let counter = report.counters.first { $0.name == NodeStatus.deadMilliseconds + old.description }
-        let unable: [TakeoverObstacle] = [.disabled, .otherZone, .diskSpace]
         self.reports[node] = Report(
-            deadSince: counter.map { now.advanced(by: .milliseconds(-Int64(min($0.value, 1 << 40)))) },
-            isIncomplete: !report.shortfall.isDisjoint(with: [.damage, .outdated, .rebuilding]),
-            diskBytes: report.diskBytes, isCandidate: TakeoverObstacle(report).map { !unable.contains($0) } ?? false,
-            receivedAt: now)
+            deadSince: view.deadMilliseconds[old].map { now.advanced(by: .milliseconds(-Int64(min($0, 1 << 40)))) },
+            isIncomplete: view.isIncomplete, diskBytes: view.diskBytes, isCandidate: view.isCandidate, receivedAt: now)
     }
 
     /// The last report of `node`, unless it is too old to rely on.
@@ -82,22 +78,19 @@ extension Node {
     mutating func takeOverIfDue() {
         let old = self.deadOwner
         if self.ringChange.takeover.mustAsk(about: old, at: self.now.instant), let old {
-            self.askForStatus(self.owners(besides: old) + self.waitingPeers.map(\.node))
+            self.askForViews(self.owners(besides: old) + self.waitingPeers.map(\.node))
         }
         guard let old, self.isNamesake(old) ? self.mayReplaceNamesake(old) : self.obstacle(toReplacing: old) == nil
         else { return }
         self.takeOver(old, as: .automatic)
     }
 
-    /// The status counters that tell why this node does not take over from a dead owner with another name.
-    var obstacleCounters: [NodeStatus.Counter] {
-        guard let old = self.deadOwner, !self.isNamesake(old) else { return [] }
-        let obstacle = self.obstacle(toReplacing: old) ?? .delay
-        let delay = UInt64(max(0, self.remainingDelay(for: old).wholeMilliseconds))
-        return [
-            NodeStatus.Counter(name: TakeoverObstacle.counter, value: obstacle.rawValue),
-            NodeStatus.Counter(name: TakeoverObstacle.delayCounter, value: delay),
-        ]
+    /// Why this node does not take over from a dead owner with another name.
+    var takeoverWait: NodeStatus.TakeoverWait? {
+        guard let old = self.deadOwner, !self.isNamesake(old) else { return nil }
+        return NodeStatus.TakeoverWait(
+            obstacle: self.obstacle(toReplacing: old) ?? .delay,
+            delayMilliseconds: UInt64(max(0, self.remainingDelay(for: old).wholeMilliseconds)))
     }
 
     /// The dead owner that this node would replace; nil if there is none, or if this node is not waiting to join. If an

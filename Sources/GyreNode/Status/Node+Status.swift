@@ -4,15 +4,22 @@ import GyreMessages
 import GyreRing
 import GyreStorage
 
+/// A request that waits for the disk's statistics.
+struct StatusAsker {
+    let target: ReplyTarget
+    /// Whether it asks for a `TakeoverView` instead of the whole status.
+    let isForTakeover: Bool
+}
+
 /// Builds the status report, which includes statistics (`StorageFigures`) that the disk must provide.
 extension Node {
     /// Queues a status request for the next query of the disk's statistics, unless `inFlightMax` requests already wait.
-    mutating func startStatus(_ target: ReplyTarget) {
+    mutating func startStatus(_ asker: StatusAsker) {
         guard self.status.askers.count < self.options.inFlightMax else {
             self.counters.overloaded += 1
-            return self.answer(target, .failed(.overloaded))
+            return self.answer(asker.target, .failed(.overloaded))
         }
-        self.status.askers.append(target)
+        self.status.askers.append(asker)
         self.lookAtFigures()
         self.answerStatusWithoutDisk()
     }
@@ -35,8 +42,7 @@ extension Node {
         self.status.lookingSince = nil
         self.lookAtFigures()
         guard case .figures(let figures) = outcome else { return }
-        let report = self.report(figures)
-        for asker in served { self.answer(asker, .status(report)) }
+        self.answer(served, with: figures)
     }
 
     /// How long a degraded node waits for its disk's statistics. The wait is short if the disk is known to be stalled.
@@ -51,8 +57,17 @@ extension Node {
         guard !askers.isEmpty else { return }
         self.status.served = []
         self.status.askers = []
-        let report = self.report(nil)
-        for asker in askers { self.answer(asker, .status(report)) }
+        self.answer(askers, with: nil)
+    }
+
+    private mutating func answer(_ askers: [StatusAsker], with figures: StorageFigures?) {
+        let report = self.report(figures)
+        for asker in askers {
+            let response: ClientResponse =
+                asker.isForTakeover
+                ? .takeoverView(TakeoverView(report, storedVersions: self.confirmedTakeovers)) : .status(report)
+            self.answer(asker.target, response)
+        }
     }
 
     /// The number of partitions in which this node cannot reach a majority of the owners.
@@ -66,46 +81,71 @@ extension Node {
 
     private mutating func report(_ diskFigures: StorageFigures?) -> NodeStatus {
         let figures = diskFigures ?? StorageFigures()
-        var counters = self.counters.named.map { NodeStatus.Counter(name: $0.name, value: $0.value) }
-        counters.append(NodeStatus.Counter(name: "storage_commits", value: figures.commits))
-        counters.append(NodeStatus.Counter(name: "storage_committed_writes", value: figures.committedWrites))
-        counters.append(NodeStatus.Counter(name: "storage_filter_checks", value: figures.filterChecks))
-        counters.append(NodeStatus.Counter(name: "storage_filter_negatives", value: figures.filterNegatives))
-        counters.append(NodeStatus.Counter(name: "storage_tombstones", value: figures.tombstones))
-        counters.append(NodeStatus.Counter(name: "tombstones_wait_for", value: UInt64(self.collectorsMissing)))
-        counters.append(NodeStatus.Counter(name: "slow_peers", value: UInt64(self.slowPeers.count)))
-        let ahead = self.clocks.cluster.localDifference
-        if let room = self.disk.room {
-            counters.append(NodeStatus.Counter(name: NodeStatus.diskFree, value: room.freeBytes))
-            counters.append(NodeStatus.Counter(name: NodeStatus.diskSize, value: room.sizeBytes))
-        }
-        counters.append(NodeStatus.Counter(name: NodeStatus.clockAhead, value: UInt64(max(0, ahead))))
-        counters.append(NodeStatus.Counter(name: NodeStatus.clockBehind, value: UInt64(max(0, -ahead))))
-        for figure in self.transferFigures() {
-            counters.append(NodeStatus.Counter(name: figure.name, value: figure.value))
-        }
-        counters += self.transactionFigures + self.transferPace.counters + self.longContextCounters
-        counters += self.timeCounters + self.handoff.statusCounters + self.shortfallCounters
-        counters += self.takeoverConfirmations + self.obstacleCounters
-        if diskFigures == nil { counters.append(NodeStatus.Counter(name: NodeStatus.figuresMissing, value: 1)) }
-        if figures.isDamaged { counters.append(NodeStatus.Counter(name: NodeStatus.storeDamaged, value: 1)) }
-        let quorumNodes = max(self.quorum.reads, self.quorum.writes)
-        counters.append(NodeStatus.Counter(name: NodeStatus.quorumNodes, value: UInt64(quorumNodes)))
-        let strictness = self.strictnessFigures()
-        counters += strictness.counters
-        if strictness.inForce.total > 0 || strictness.waiting.total > 0 {
-            let count = UInt64(self.partitionsWithoutMajority)
-            counters.append(NodeStatus.Counter(name: NodeStatus.partitionsWithoutMajority, value: count))
-        }
-        counters.sort { $0.name < $1.name }
         let members = self.membership.members.map { record in
             MemberView(record: self.shown(record), ownedSlots: UInt64(self.ring.share(of: record.node).owned))
         }
-        return NodeStatus(
+        var report = NodeStatus(
             me: self.me, cluster: self.options.cluster, members: members,
             partitionCount: UInt32(self.options.partitionCount), replicas: UInt8(self.quorum.replicas),
             ringEpoch: self.ringEpoch, ringHash: self.ring.hash,
             keys: figures.keys - min(figures.keys, self.usage.table.restoreNotes), diskBytes: figures.diskBytes,
-            hints: self.handoff.backlogs(figures.hints, self), counters: counters)
+            hints: self.handoff.backlogs(figures.hints, self))
+        report.clusterID = self.clusterID
+        report.disk = self.diskStatus(figures)
+        report.disk.hasFigures = diskFigures != nil
+        report.damage = self.damageStatus
+        report.damage.hasDamagedFile = figures.isDamaged
+        report.clock = self.clockStatus
+        report.strictness = self.strictnessFigures()
+        report.quorums = self.quorumStatus(report.strictness)
+        report.peers = self.peerStatus
+        report.transactions = self.transactionStatus
+        report.transfers = self.transferStatus
+        report.takeover = self.takeoverWait
+        report.longContext = self.longContextStatus
+        for (name, value) in self.counters.named { report.counters[name] = value }
+        report.counters["storage_commits"] = figures.commits
+        report.counters["storage_committed_writes"] = figures.committedWrites
+        return report
+    }
+
+    private func diskStatus(_ figures: StorageFigures) -> NodeStatus.Disk {
+        var disk = NodeStatus.Disk()
+        disk.room = self.disk.room
+        disk.tombstones = figures.tombstones
+        disk.tombstonesCollected = self.counters.tombstonesCollected
+        disk.collectorsMissing = UInt64(self.collectorsMissing)
+        disk.filterChecks = figures.filterChecks
+        disk.filterNegatives = figures.filterNegatives
+        return disk
+    }
+
+    private func quorumStatus(_ strictness: StrictnessFigures) -> NodeStatus.Quorums {
+        let settings = self.options.quorum
+        var quorums = NodeStatus.Quorums()
+        if settings.given.contains(.replicas) { quorums.replicasSetting = settings.replicas }
+        if settings.given.contains(.reads) { quorums.readsSetting = settings.reads }
+        if settings.given.contains(.writes) { quorums.writesSetting = settings.writes }
+        quorums.nodesNeeded = max(self.quorum.reads, self.quorum.writes)
+        quorums.smallestWrites = self.smallestWrites
+        if strictness.inForce.total > 0 || strictness.waiting.total > 0 {
+            quorums.partitionsWithoutMajority = self.partitionsWithoutMajority
+        }
+        return quorums
+    }
+
+    private var peerStatus: NodeStatus.Peers {
+        var peers = NodeStatus.Peers()
+        for record in self.membership.members {
+            let node = record.node
+            if record.state != .removed, let span = self.membership.deadTime(of: node, at: self.now.instant) {
+                peers.deadMilliseconds[node] = UInt64(max(0, span.wholeMilliseconds))
+            }
+            if self.membership.isAlive(node), !self.isReachable(node) { peers.unreachable.insert(node) }
+        }
+        peers.backlogged = Set(self.backlogs.own)
+        peers.missedPartitions = self.handoff.missedPartitions
+        peers.slowCount = self.slowPeers.count
+        return peers
     }
 }

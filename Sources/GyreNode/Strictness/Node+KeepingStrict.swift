@@ -18,7 +18,7 @@ extension Node {
             let isRedisStrict = self.isRedisStrict
             let staysStrict = self.usesBallots(in: name.bytes, with: properties, isRedisStrict: isRedisStrict)
             return self.usesBallots(in: name.bytes) && !staysStrict ? [name.bytes] : []
-        case .inquire(let inquiry) where inquiry.topic == .strictRedisOff && self.isRedisStrict:
+        case .strictRedis(isOn: false) where self.isRedisStrict:
             return BucketName.redisDatabases.map(\.bytes).filter { self.dependsOnStrictRedis($0) }
         case .ring(.replicas(let count)): return self.bucketsLosingMajority(withReplicas: count)
         default: return []

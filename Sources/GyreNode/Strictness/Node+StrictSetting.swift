@@ -72,7 +72,7 @@ extension Node {
     /// Acknowledges a change once the table is on disk.
     mutating func onStrictnessKept(_ target: ReplyTarget) {
         self.strictness.keepsInFlight -= 1
-        self.answer(target, .inquired(ByteBuffer()))
+        self.answer(target, .done)
     }
 
     /// Handles a member's message about strictness records or the progress of a switch.

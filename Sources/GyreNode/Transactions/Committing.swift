@@ -138,7 +138,7 @@ extension Node {
         coordination.keys[place].record = record
         coordination.bytes += record.readableBytes
         guard coordination.bytes <= TransactionLimits.bytesMax else {
-            throw .tooLarge(limit: UInt64(TransactionLimits.bytesMax))
+            throw .tooLarge(.transactionBytes, TransactionLimits.bytesMax)
         }
     }
 

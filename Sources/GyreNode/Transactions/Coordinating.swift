@@ -22,7 +22,7 @@ extension Node {
         let first = coordination.keys.count
         for name in names { coordination.keyBytes += name.key.readableBytes }
         guard coordination.keyBytes <= TransactionLimits.bytesMax else {
-            return self.abort(coordination, .tooLarge(limit: UInt64(TransactionLimits.bytesMax)))
+            return self.abort(coordination, .tooLarge(.transactionBytes, TransactionLimits.bytesMax))
         }
         guard self.hasAdoptedCurrent || first + names.count <= TransactionLimits.previousKeysMax else {
             return self.abort(

@@ -271,26 +271,23 @@ extension Node {
         }
     }
 
-    /// The counters for `gyre status`.
-    var transactionFigures: [NodeStatus.Counter] {
+    var transactionStatus: NodeStatus.Transactions {
         let open = self.transactions.parts.values.filter { $0.phase == .prepared }.sorted {
             ($0.since, $0.id) < ($1.since, $1.id)
         }
-        var figures = [
-            NodeStatus.Counter(name: NodeStatus.transactionsOpen, value: UInt64(open.count))
-        ]
+        var status = NodeStatus.Transactions()
+        status.open = open.count
         for part in open.prefix(8) where self.now.instant.since(part.since) > .seconds(2) {
             guard let voters = part.parties.map({ self.voters(of: $0).nodes }) else { continue }
             let away = voters.filter { !self.answers($0) }
             let silent = part.attempt.map { attempt in voters.filter { !attempt.answered.contains($0) } }
             for node in (away.isEmpty ? silent ?? [part.id.coordinator] : away).prefix(Quorum.replicasMax) {
-                figures.append(
-                    NodeStatus.Counter(
-                        name: "\(NodeStatus.transactionWaits)\(hexadecimal(part.id.number))_\(node)",
-                        value: UInt64(self.now.instant.since(part.since).wholeMilliseconds)))
+                let age = UInt64(self.now.instant.since(part.since).wholeMilliseconds)
+                status.waits.append(
+                    NodeStatus.TransactionWait(transaction: part.id.number, node: node, milliseconds: age))
             }
         }
-        return figures
+        return status
     }
 
     /// Whether `node` is reachable and has not been silent for `silenceMost`.

@@ -76,7 +76,7 @@ final class DatabaseSize {
 
     private func ask(_ index: Int) {
         guard self.then != nil else { return }
-        self.service.ask(.admin(.relay(self.owners[index].node, KeyCounts.request(for: self.bucket)))) { response in
+        self.service.ask(.admin(.relay(self.owners[index].node, .keyCounts(self.bucket)))) { response in
             guard case .inquired(let body) = response else { return self.take(nil, from: index) }
             self.take(try? KeyCounts(encoded: body), from: index)
         }

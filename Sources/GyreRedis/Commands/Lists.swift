@@ -253,7 +253,7 @@ private struct Room {
         }
         guard list.isLong else { return }
         guard values.allSatisfy({ $0.readableBytes <= Segment.elementBytesMax }) else {
-            throw Failure.tooLarge(limit: UInt64(Segment.elementBytesMax))
+            throw Failure.tooLarge(.valueBytes, Segment.elementBytesMax)
         }
         guard list.bytes + list.sums.bytes < Collection.listBytesMax, list.sums.count < Collection.segmentsMax else {
             throw KeyError.listTooLarge

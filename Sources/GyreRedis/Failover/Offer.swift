@@ -84,7 +84,7 @@ struct Offer: Equatable {
     }
 }
 
-/// An offer on the channel `\0offers` has a u8 standing, u8 flags and the address for Redis clients.
+/// The body of `RedisMessage.offer` has a u8 standing, u8 flags and the address for Redis clients.
 ///
 /// - standing 0: The node accepts no clients.
 /// - standing 1: The node accepts clients only if no node has standing 2.

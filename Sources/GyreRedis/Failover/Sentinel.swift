@@ -194,7 +194,7 @@ final class Sentinel {
 
     private func send(to node: NodeID?, wantsReply: Bool = false) {
         guard let localOffer = self.localOffer else { return }
-        self.service.send(localOffer.encoded(wantsReply: wantsReply), on: .offers, to: node)
+        self.service.send(.offer(localOffer.encoded(wantsReply: wantsReply)), to: node)
     }
 
     private func announce(_ offers: [Offer]) {

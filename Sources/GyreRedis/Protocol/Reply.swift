@@ -180,7 +180,7 @@ extension Reply {
         case .wrongType: self = .error("WRONGTYPE Operation against a key holding the wrong kind of value")
         case .notInteger: self = .error(ReplyError.notInteger.text)
         case .overflow: self = .error("ERR increment or decrement would overflow")
-        case .valueTooLarge(let limit): self.init(Failure.tooLarge(limit: UInt64(limit)))
+        case .valueTooLarge(let limit): self.init(Failure.tooLarge(.valueBytes, limit))
         case .collectionTooLarge:
             self = .error(
                 "TOOLARGE the collection would exceed the limit of \(Collection.bytesMax >> 20) MiB; remove members, "
@@ -255,13 +255,13 @@ extension Reply {
         case .unknown(let needed, let got):
             "UNKNOWN \(got) of \(needed) required replicas acknowledged the write; it may still take effect"
         case .overloaded: "OVERLOADED the node has reached a resource limit; try again later"
-        case .tooLarge(let limit) where limit == UInt64(Siblings.siblingsMax):
+        case .tooLarge(.siblings, let limit):
             "TOOLARGE the key has \(limit) siblings; read them with GYRE.GET, "
                 + "then write one value with GYRE.PUT and the returned context"
-        // A limit of 1 MiB or more is always in bytes. A smaller limit may count bytes or items.
-        case .tooLarge(let limit) where limit >= 1 << 20:
+        case .tooLarge(.valueBytes, let limit), .tooLarge(.collectionBytes, let limit),
+            .tooLarge(.recordBytes, let limit):
             "TOOLARGE the data exceeds the limit of \(limit) bytes; split it across several keys"
-        case .tooLarge(let limit): "TOOLARGE the request exceeds a limit of \(limit); see docs/reference/limits.md"
+        case .tooLarge: "TOOLARGE \(failure.explanation); see docs/reference/limits.md"
         case .timeout: "TIMEOUT the command timed out; if it was a write, it may still take effect"
         case .longList: "WRONGTYPE Operation against a key holding the wrong kind of value"
         case .readOnly(let home, let bucket): "READONLY \(home.refusalText(bucket: bucket))"

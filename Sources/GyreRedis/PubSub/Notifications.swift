@@ -152,12 +152,12 @@ final class Notifications {
     }
 
     func onPeerUp(_ node: NodeID) {
-        if self.isWanted { self.service.send(ByteBuffer(), on: .notifications, to: node) }
+        if self.isWanted { self.service.send(.notificationsWanted, to: node) }
     }
 
     private func announce() {
         self.announceAt = self.service.host.instant.advanced(by: Self.interval)
-        self.service.send(ByteBuffer(), on: .notifications)
+        self.service.send(.notificationsWanted)
         self.onWanted()
     }
 

@@ -8,7 +8,7 @@ import NIOCore
 /// A peer is left out of a `PUBLISH` only while its digest has proved that all its subscriptions are known here. Any
 /// doubt, such as a lost update or a lack of memory, makes it get every message until it has sent all counts again.
 ///
-/// A message on the channel `\0subscribers` has a u8 type, the sending node and these fields:
+/// The body of `RedisMessage.subscribers` has a u8 type, the sending node and these fields:
 ///
 /// - 0 counts: (varint value, counted name), repeated until the end
 /// - 1 counts that replace all earlier ones: as 0
@@ -153,7 +153,7 @@ final class SubscriptionExchange {
             }
             var message = self.header(flags, isUpdate: rest.isEmpty)
             message.writeImmutableBuffer(counts.finish())
-            for node in nodes { self.service.send(message, on: .subscribers, to: node) }
+            for node in nodes { self.service.send(.subscribers(message), to: node) }
             flags.remove(.replacesAll)
         } while !rest.isEmpty
     }
@@ -181,7 +181,7 @@ final class SubscriptionExchange {
         var writer = self.writer(.digest)
         writer.writeInteger(digest)
         self.service.notifications.setting.encode(into: &writer)
-        self.service.send(writer.finish(), on: .subscribers, to: node)
+        self.service.send(.subscribers(writer.finish()), to: node)
     }
 
     private func requestAll(from node: NodeID) {
@@ -189,7 +189,7 @@ final class SubscriptionExchange {
         let peer = self.peer(node)
         guard now >= peer.askAt, self.service.linkedPeers.contains(node) else { return }
         peer.askAt = now.advanced(by: Self.requestInterval)
-        self.service.send(self.writer(.request).finish(), on: .subscribers, to: node)
+        self.service.send(.subscribers(self.writer(.request).finish()), to: node)
     }
 
     // MARK: - Inputs
@@ -278,7 +278,7 @@ final class SubscriptionExchange {
         var writer = self.writer(.acknowledgement)
         writer.writeInteger(process)
         writer.writeVarint(peer.serial)
-        self.service.send(writer.finish(), on: .subscribers, to: node)
+        self.service.send(.subscribers(writer.finish()), to: node)
     }
 
     // MARK: - Counts of peers

@@ -79,7 +79,7 @@ final class ScriptStore {
     /// Clears the caches of all reachable nodes.
     func forgetEverywhere() {
         self.forget()
-        self.service.send(ByteBuffer(), on: .scripts)
+        self.service.send(.scriptsFlushed)
     }
 
     /// Finds the source to run, or the error to reply with. A new script is stored first, so that all nodes know it by

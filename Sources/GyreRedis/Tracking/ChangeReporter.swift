@@ -128,7 +128,7 @@ final class ChangeReporter {
         self.streams[index].sequence += 1
         let stream = self.streams[index]
         let message = TrackingMessage.report(stream: stream.id, sequence: stream.sequence, events)
-        self.service.send(message.encoded, on: .tracking, to: stream.node)
+        self.service.send(.tracking(message.encoded), to: stream.node)
     }
 
     // MARK: - Expiries that are not in the node's expiry index

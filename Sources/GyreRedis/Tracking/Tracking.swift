@@ -241,7 +241,7 @@ final class Tracking {
     // MARK: - Peers
 
     func onPeerUp(_ node: NodeID) {
-        if self.isSubscribed { self.service.send(TrackingMessage.subscribe.encoded, on: .tracking, to: node) }
+        if self.isSubscribed { self.service.send(.tracking(TrackingMessage.subscribe.encoded), to: node) }
     }
 
     func onPeerDown(_ node: NodeID) {
@@ -255,7 +255,7 @@ final class Tracking {
 
     private func subscribe(at now: Instant) {
         self.subscribeAt = now.advanced(by: Self.subscribeInterval)
-        self.service.send(TrackingMessage.subscribe.encoded, on: .tracking)
+        self.service.send(.tracking(TrackingMessage.subscribe.encoded))
     }
 
     func onTick(at now: Instant) {
@@ -291,6 +291,6 @@ final class Tracking {
         self.table.removeAll()
         self.broadcasts.onTick(at: .distantFuture)
         self.service.changeReporter.reportsLocally = false
-        self.service.send(TrackingMessage.unsubscribe.encoded, on: .tracking)
+        self.service.send(.tracking(TrackingMessage.unsubscribe.encoded))
     }
 }

@@ -21,7 +21,7 @@ enum TrackingEvent: Equatable {
 
 /// What nodes tell each other for client-side caching.
 ///
-/// On the channel `\0tracking`, by type:
+/// In `RedisMessage.tracking`, by type:
 ///
 /// - 1 subscribe, every second
 /// - 2 unsubscribe

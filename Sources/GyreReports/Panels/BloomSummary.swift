@@ -24,9 +24,7 @@ package struct BloomSummary: Sendable {
         let members = status.members.filter { $0.state != .removed }.sorted { ($0.name, $0.node) < ($1.name, $1.node) }
         self.nodes = members.map { member in
             guard let report = status.report(of: member.node) else { return (member.name, nil) }
-            func value(_ name: String) -> UInt64 { report.counters.first { $0.name == name }?.value ?? 0 }
-            let counts = Counts(
-                lookups: value("storage_filter_checks"), readsAvoided: value("storage_filter_negatives"))
+            let counts = Counts(lookups: report.disk.filterChecks, readsAvoided: report.disk.filterNegatives)
             return (member.name, counts)
         }
     }

@@ -10,7 +10,7 @@ extension GyreClient {
     package func allowingLargeCollections(_ buckets: [String], timeout: Duration) async -> Set<String> {
         guard let status = try? await self.gatherStatus()
         else { return [] }
-        if !status.members(with: RegionsQuestion.counter).isEmpty {
+        if !status.members(where: \.process.hasRegion).isEmpty {
             guard let answers = try? await self.inquire(RegionsQuestion(), timeout: timeout),
                 answers.allSatisfy({ (try? $0.result.get())?.links.isEmpty ?? true })
             else { return [] }

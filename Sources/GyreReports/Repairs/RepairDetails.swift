@@ -23,8 +23,7 @@ extension GyreClient {
     package func details(of progress: RepairProgress, startedWith options: RepairOptions? = nil) async -> RepairDetails
     {
         let question = JobsQuestion(repair: progress.id.number)
-        let response = try? await self.ask(progress.id.node, .admin(question.request), until: .now() + self.amount(nil))
-        let repair = response.flatMap { try? JobsQuestion.answer(in: $0) }?.repair
+        let repair = try? await self.ask(question, of: progress.id.node, until: .now() + self.amount(nil)).repair
         var details = RepairDetails(
             isDry: repair?.isDry ?? options?.isDry, duration: repair.map { .nanoseconds($0.nanoseconds) })
         // This check queries every node, so it is skipped when polling a running repair.
@@ -35,7 +34,7 @@ extension GyreClient {
         }
         if progress.isOver, let status = try? await self.gatherStatus(timeout: .seconds(2), acceptsMissingFigures: true)
         {
-            details.damagedNodes = status.members(with: NodeStatus.healingBlocked).map(\.name).sorted()
+            details.damagedNodes = status.members(where: \.damage.isHealingBlocked).map(\.name).sorted()
         }
         return details
     }

@@ -6,8 +6,7 @@ extension StatusSummary {
     /// The number of anti-entropy exchanges that the responding nodes still have to run with `node` because it missed
     /// writes.
     static func catchUpComparisons(of node: NodeID, in reports: [NodeStatus]) -> UInt64 {
-        let name = NodeStatus.missedPartitions + node.description
-        return reports.flatMap(\.counters).filter { $0.name == name }.reduce(0) { $0 &+ $1.value }
+        reports.compactMap { $0.peers.missedPartitions[node] }.reduce(0, &+)
     }
 
     /// Returns a warning for each running node that lacks writes. Nodes that are down are reported separately.

@@ -24,8 +24,8 @@ package struct ChangeProgress: Sendable {
                 : record.state == .joining && !record.isHeld && record.liveness != .dead
         }
         self.obstacles = PausedFetches(status, ring).problems
-        self.isFetching = status.reports.contains { $0.counter(NodeStatus.transferRate) ?? 0 > 0 }
-        let comparisons = status.reports.compactMap { $0.counter(NodeStatus.rebuildComparisons) }.reduce(0, &+)
+        self.isFetching = status.reports.contains { $0.transfers.bytesPerSecond > 0 }
+        let comparisons = status.reports.compactMap(\.transfers.rebuildComparisons).reduce(0, &+)
         let dead = members.filter { owners.contains($0.node) && $0.state != .removed && $0.liveness == .dead }
         if !ring.isFormed {
             self.line = "the cluster is still forming"

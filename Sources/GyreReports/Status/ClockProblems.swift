@@ -10,15 +10,13 @@ extension StatusSummary {
     static func wrongClocks(_ rows: [Row]) -> [String] {
         rows.compactMap { row in
             // Skip a node that sees no majority of agreeing clocks, because it cannot tell whether its own is wrong.
-            guard let report = row.report, row.clockDisputeMilliseconds == 0 else { return nil }
-            for (counter, word) in [(NodeStatus.clockAhead, "ahead of"), (NodeStatus.clockBehind, "behind")] {
-                let off = report.counters.first { $0.name == counter }?.value ?? 0
-                guard off > Self.clockDifferenceMax else { continue }
-                let seconds = Double(off / 100) / 10
-                return "the clock of \(row.record.name) is \(seconds) s \(word) the other nodes: correct it, for "
-                    + "example with 'chronyc makestep'"
-            }
-            return nil
+            guard let clock = row.report?.clock, clock.disputeMilliseconds == nil,
+                clock.aheadMilliseconds.magnitude > Self.clockDifferenceMax
+            else { return nil }
+            let seconds = Double(clock.aheadMilliseconds.magnitude / 100) / 10
+            let word = clock.aheadMilliseconds > 0 ? "ahead of" : "behind"
+            return "the clock of \(row.record.name) is \(seconds) s \(word) the other nodes: correct it, for "
+                + "example with 'chronyc makestep'"
         }
     }
 
@@ -38,6 +36,6 @@ extension StatusSummary {
 extension StatusSummary.Row {
     /// The spread between the clocks that the node sees, if it refuses requests because they disagree. Otherwise 0.
     fileprivate var clockDisputeMilliseconds: UInt64 {
-        self.report?.counters.first { $0.name == NodeStatus.clockDispute }?.value ?? 0
+        self.report?.clock.disputeMilliseconds ?? 0
     }
 }

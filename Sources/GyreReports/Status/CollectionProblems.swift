@@ -6,8 +6,7 @@ extension StatusSummary {
     /// Reports collections that are near their size limit. They are not named, because not every user who may read the
     /// status may see key names.
     static func largeCollections(_ rows: [Row]) -> [String] {
-        let counters = rows.compactMap(\.report).flatMap(\.counters)
-        let count = counters.filter { $0.name == LargestKeysQuestion.nearLimitCounter }.reduce(0) { $0 &+ $1.value }
+        let count = rows.compactMap(\.report?.collections.nearLimit).reduce(0, &+)
         guard count > 0 else { return [] }
         let (subject, it) = count == 1 ? ("1 collection is", "it") : ("\(count) collections are", "them")
         return [

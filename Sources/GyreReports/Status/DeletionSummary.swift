@@ -11,13 +11,8 @@ struct DeletionSummary {
     private let reasons: [String]
 
     init(_ rows: [StatusSummary.Row], isRingChanging: Bool, regions: RegionSummary) {
-        func sum(_ name: String) -> UInt64 {
-            rows.reduce(0) { sum, row in
-                sum &+ (row.report?.counters.first { $0.name == name }?.value ?? 0)
-            }
-        }
-        self.tombstones = sum("storage_tombstones")
-        self.collected = sum("tombstones_collected")
+        self.tombstones = rows.compactMap(\.report?.disk.tombstones).reduce(0, &+)
+        self.collected = rows.compactMap(\.report?.disk.tombstonesCollected).reduce(0, &+)
         let members = rows.filter { $0.state != "removed" }
         var reasons = members.filter { $0.report == nil }.map {
             "\($0.record.name) is back\(Self.absence(of: $0, rows))"
@@ -34,8 +29,7 @@ struct DeletionSummary {
     /// Returns a suffix such as ` (down for 3h)` that says how long the node has been considered dead, or an empty
     /// string.
     private static func absence(of row: StatusSummary.Row, _ rows: [StatusSummary.Row]) -> String {
-        let counter = NodeStatus.deadMilliseconds + row.record.node.description
-        let spans = rows.compactMap { $0.report?.counters.first { $0.name == counter }?.value }
+        let spans = rows.compactMap { $0.report?.peers.deadMilliseconds[row.record.node] }
         guard let longest = spans.max(), row.isLost else { return "" }
         for (unit, size) in [("d", UInt64(86_400_000)), ("h", 3_600_000), ("m", 60_000)] where longest >= 2 * size {
             return " (\(row.state) for \(longest / size)\(unit))"

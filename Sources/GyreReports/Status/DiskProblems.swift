@@ -20,7 +20,7 @@ extension StatusSummary {
                 let advice = report.map { $0.obstacle ?? "the node is restarting to repair it" } ?? "see the node's log"
                 problems.append("a file in the store of \(name) is corrupt: \(advice)")
             }
-            if row.report?.counter(NodeStatus.healingBlocked) != nil {
+            if row.report?.damage.isHealingBlocked == true {
                 let lost = report?.lossText(naming: DamageReport.namedMax) ?? "some keys"
                 if let obstacle = Self.obstacleToHealing(rows) {
                     problems.append("\(name) has lost \(lost), and cannot recover the data while \(obstacle)")
@@ -86,7 +86,7 @@ extension StatusSummary {
 
 extension StatusSummary.Row {
     /// The free space on the node's disk, or nil if the node does not report it.
-    package var room: DiskRoom? { self.report?.room }
+    package var room: DiskRoom? { self.report?.disk.room }
 }
 
 extension DamageReport {

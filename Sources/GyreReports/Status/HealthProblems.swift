@@ -15,11 +15,11 @@ extension StatusSummary {
 
     /// Warns of a key whose vector clock approaches `VersionVector.actorsMax` entries.
     static func longContexts(_ rows: [Row], _ damage: [NodeID: DamageReport]) -> [String] {
-        guard let entries = rows.compactMap({ $0.counter(NodeStatus.longContextEntries) }).max() else { return [] }
-        let row = rows.first { $0.counter(NodeStatus.longContextEntries) == entries }
-        let token = row?.counter(NodeStatus.longContextToken).map { " (token \(Token(rawValue: $0)))" } ?? ""
+        let contexts = rows.compactMap { row in row.report?.longContext.map { (node: row.record.node, context: $0) } }
+        guard let (node, context) = contexts.max(by: { $0.context.entries < $1.context.entries }) else { return [] }
+        let (entries, token) = (context.entries, " (token \(context.token))")
         // Only administrators receive the name.
-        let key = row.flatMap { damage[$0.record.node]?.longContextKey }.map { "the key \($0.quoted)" }
+        let key = damage[node]?.longContextKey.map { "the key \($0.quoted)" }
         return [
             "the vector clock of \(key ?? "a recently written key" + token) has \(entries) entries, and writes fail beyond "
                 + "\(VersionVector.actorsMax). Check for nodes that crash repeatedly. To shorten the clock, delete the key and write it again later"
@@ -30,7 +30,7 @@ extension StatusSummary {
     static func missingQuorums(_ rows: [Row]) -> [String] {
         let owners = rows.filter { $0.record.state.ownsRanges }
         let available = owners.filter { !$0.isLost && $0.healthFault != .stalledDisk }
-        let needed = Int(clamping: rows.compactMap { $0.counter(NodeStatus.quorumNodes) }.min() ?? 0)
+        let needed = rows.compactMap(\.report?.quorums.nodesNeeded).min() ?? 0
         // A cluster with too few members is reported separately.
         guard owners.count >= needed else { return [] }
         if available.count < needed {
@@ -41,7 +41,7 @@ extension StatusSummary {
         }
         // Each node counts the partitions in which it reaches no majority. Use the count of the best-connected node.
         let reporting = available.filter { $0.report != nil }
-        let partitions = reporting.map { $0.counter(NodeStatus.partitionsWithoutMajority) ?? 0 }.min() ?? 0
+        let partitions = reporting.compactMap(\.report?.quorums.partitionsWithoutMajority).min() ?? 0
         guard partitions > 0, let total = reporting.first?.report?.partitionCount else { return [] }
         return [
             "some keys of strict buckets are unavailable, because a majority of the owners cannot be reached in "
@@ -55,14 +55,12 @@ extension StatusSummary.Row {
     /// outdated.
     package var healthFault: HealthFault? { self.isLost || self.state == "removed" ? nil : self.record.healthFault }
 
-    /// Whether the node directs its clients to other nodes, or nil if it does not report this.
-    var shedsClients: Bool? { self.counter(NodeStatus.shedsClients).map { $0 > 0 } }
+    /// Whether the node directs its clients to other nodes, or nil if it did not respond.
+    var shedsClients: Bool? { self.report?.process.shedsClients }
 
     /// The number of keys that the node stores, or nil if the node or its disk did not respond.
-    package var keys: UInt64? { self.report.flatMap { $0.hasDiskFigures ? $0.keys : nil } }
+    package var keys: UInt64? { self.report.flatMap { $0.disk.hasFigures ? $0.keys : nil } }
 
     /// The size of the node's store, or nil if the node or its disk did not respond.
-    package var diskBytes: UInt64? { self.report.flatMap { $0.hasDiskFigures ? $0.diskBytes : nil } }
-
-    fileprivate func counter(_ name: String) -> UInt64? { self.report?.counters.first { $0.name == name }?.value }
+    package var diskBytes: UInt64? { self.report.flatMap { $0.disk.hasFigures ? $0.diskBytes : nil } }
 }

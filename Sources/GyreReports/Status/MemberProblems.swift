@@ -58,9 +58,9 @@ struct MemberProblems {
 
     /// Says when the waiting node of `row` will replace the dead node `old`, or why it will not.
     private func prospect(of row: StatusSummary.Row, replacing old: String) -> String? {
-        guard let report = row.report, let obstacle = TakeoverObstacle(report) else { return nil }
+        guard let wait = row.report?.takeover else { return nil }
         let refusal = "it does not replace \(old), because"
-        switch obstacle {
+        switch wait.obstacle {
         case .disabled: return "\(refusal) it runs with --replace-after off"
         case .severalOwnersDown: return "it replaces no node, because more than one is down or unreachable"
         case .otherZone: return "\(refusal) they are in different zones"
@@ -74,7 +74,7 @@ struct MemberProblems {
         case .incompleteOwner: return "\(refusal) another node is rebuilding its data or is damaged"
         case .otherCandidate: return "\(refusal) another new node has precedence"
         case .delay:
-            let seconds = (report.counter(TakeoverObstacle.delayCounter) ?? 0) / 1_000
+            let seconds = wait.delayMilliseconds / 1_000
             return "it will replace \(old) in \(ageText(seconds: seconds)), unless \(old) returns"
         }
     }

@@ -26,7 +26,7 @@ package struct RegionSummary: Sendable {
 
     /// Queries the members that have a region.
     package init(_ status: ClusterStatus, _ client: GyreClient, timeout: Duration) async {
-        let members = status.members(with: RegionsQuestion.counter)
+        let members = status.members(where: \.process.hasRegion)
         let answers = await client.answers(to: RegionsQuestion(), of: members, timeout: timeout)
             .sorted { $0.key < $1.key }.map(\.value)
         (self.region, self.isUnknown) = (answers.first?.region, answers.isEmpty && !members.isEmpty)

@@ -3,25 +3,18 @@ import GyreMembership
 import GyreMessages
 
 extension StatusSummary {
-    /// How long before expiry a certificate is reported if its node does not say when renewal is due: 14 days, in
-    /// milliseconds.
-    private static let certificateLeft: UInt64 = 14 * 86_400_000
-
     /// Reports certificates that expire soon, and renewed certificates that cannot be used.
     static func endingCertificates(_ rows: [Row]) -> [String] {
         rows.flatMap { row -> [String] in
             let name = row.record.name
             var problems: [String] = []
-            if row.counter(NodeStatus.certificateFailures) > 0 {
+            guard let report = row.report, let certificate = report.security.certificate else { return [] }
+            if certificate.failedRenewals > 0 {
                 problems.append("the renewed certificate of \(name) cannot be used: see that node's log for the reason")
             }
-            let (end, now) = (row.counter(NodeStatus.certificateEnd), row.counter(NodeStatus.clusterClock))
-            let (said, authorityEnd) = (
-                row.counter(NodeStatus.certificateDue), row.counter(NodeStatus.authorityEnd)
-            )
-            let due = said > 0 ? said : end - min(end, Self.certificateLeft)
-            guard end > 0, now > 0, due < now else { return problems }
-            if authorityEnd > 0, now < end || authorityEnd == end {
+            let (end, now) = (certificate.expires.milliseconds, report.clock.clusterTime.milliseconds)
+            guard certificate.renewalDue.milliseconds < now else { return problems }
+            if let authorityEnd = certificate.authorityExpires?.milliseconds, now < end || authorityEnd == end {
                 return problems + [
                     "the CA certificate of \(name) \(Self.ending(authorityEnd, now)): run 'gyre certs init --renew'"
                 ]
@@ -35,7 +28,7 @@ extension StatusSummary {
 
     /// Reports a user `default` that does not restrict anonymous clients, as it would in Redis.
     static func ignoredDefaultUser(_ rows: [Row]) -> [String] {
-        guard rows.contains(where: { $0.counter(NodeStatus.defaultUserIgnored) > 0 }) else { return [] }
+        guard rows.contains(where: { $0.report?.security.ignoresDefaultUser == true }) else { return [] }
         return [
             "the user 'default' protects nothing, because authentication is off: run 'gyre auth on', or "
                 + "'gyre user remove default'"
@@ -55,12 +48,12 @@ extension StatusSummary {
     /// how to fix that. Returns nil if there are none. This is not listed in `problems`, because many clusters
     /// deliberately run this way behind a firewall.
     static func openness(_ rows: [Row]) -> String? {
-        func names(_ bit: UInt64) -> String {
-            rows.filter { $0.counter(NodeStatus.openToOthers) & bit != 0 }.map(\.record.name).joined(separator: ", ")
+        func names(_ applies: (NodeStatus.Security) -> Bool) -> String {
+            rows.filter { $0.report.map { applies($0.security) } ?? false }.map(\.record.name).joined(separator: ", ")
         }
-        let (plain, open) = (names(1), names(2))
-        let unfenced = rows.filter { $0.counter("scripts_without_seccomp") > 0 }.map(\.record.name).joined(
-            separator: ", ")
+        let plain = names(\.isOpenWithoutTLS)
+        let open = names(\.isOpenWithoutLogin)
+        let unfenced = names(\.lacksSeccomp)
         let parts = [
             plain.isEmpty ? nil : "connections to \(plain) are not encrypted (see 'gyre certs init')",
             open.isEmpty
@@ -71,9 +64,4 @@ extension StatusSummary {
         let text = parts.compactMap { $0 }.joined(separator: "; ")
         return text.isEmpty ? nil : "security: \(text)"
     }
-}
-
-extension StatusSummary.Row {
-    /// A counter from the node's report, or 0 if it is absent.
-    fileprivate func counter(_ name: String) -> UInt64 { self.report?.counters.first { $0.name == name }?.value ?? 0 }
 }

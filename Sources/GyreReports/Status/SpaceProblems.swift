@@ -23,7 +23,7 @@ struct PausedFetches {
         let members = status.members.sorted { ($0.name, $0.node) < ($1.name, $1.node) }
         let owners = status.reports.flatMap(\.members).filter { $0.ownedSlots > 0 }.map(\.record)
         self.problems = members.compactMap { record in
-            guard let bytes = status.report(of: record.node)?.counter(NodeStatus.transferBytesLacking) else {
+            guard let bytes = status.report(of: record.node)?.transfers.bytesLacking else {
                 return nil
             }
             var remedies = ["enlarge its disk"]

@@ -16,9 +16,9 @@ extension StatusSummary {
         for row in self.rows {
             guard let report = row.report else { continue }
             let flags = [
-                report.setting(NodeStatus.replicasSetting).flatMap { $0 == replicas ? nil : "--replicas \($0)" },
-                report.setting(NodeStatus.readsSetting).flatMap { $0 <= replicas ? nil : "--reads \($0)" },
-                report.setting(NodeStatus.writesSetting).flatMap { $0 <= replicas ? nil : "--writes \($0)" },
+                report.quorums.replicasSetting.flatMap { $0 == replicas ? nil : "--replicas \($0)" },
+                report.quorums.readsSetting.flatMap { $0 <= replicas ? nil : "--reads \($0)" },
+                report.quorums.writesSetting.flatMap { $0 <= replicas ? nil : "--writes \($0)" },
             ].compactMap { $0 }.joined(separator: " ")
             if let index = stale.firstIndex(where: { $0.flags == flags }) {
                 stale[index].names.append(row.record.name)

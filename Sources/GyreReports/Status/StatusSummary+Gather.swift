@@ -15,13 +15,12 @@ extension StatusSummary {
         let status = try await client.gatherStatus(timeout: timeout, acceptsMissingFigures: true)
         // These queries may fail, because the rest of the status is still worth showing.
         async let links = client.answers(
-            to: LinksQuestion(), of: status.members(with: LinksQuestion.counter), timeout: timeout)
+            to: LinksQuestion(), of: status.members(where: \.process.hasLinkFaults), timeout: timeout)
         async let waits = client.answers(
-            to: FoundingQuestion(), of: status.members(with: FoundingQuestion.counter), timeout: timeout)
+            to: FoundingQuestion(), of: status.members(where: \.process.waitsForFounders), timeout: timeout)
         async let backups = client.answers(
-            to: BackupsQuestion(), of: status.members(with: BackupsQuestion.counter), timeout: timeout)
-        let damaged = Set(DamageQuestion.counters.flatMap(status.members(with:)))
-        async let damage = client.answers(to: DamageQuestion(), of: Array(damaged), timeout: timeout)
+            to: BackupsQuestion(), of: status.members(where: \.process.hasBackups), timeout: timeout)
+        async let damage = client.answers(to: DamageQuestion(), of: status.members(where: DamageQuestion.concerns), timeout: timeout)
         async let regions = RegionSummary(status, client, timeout: timeout)
         let change = status.isRingChanging || status.hasAbsentMembers ? try? await client.ringReport() : nil
         var reports = await damage
@@ -36,11 +35,9 @@ extension StatusSummary {
 }
 
 extension ClusterStatus {
-    /// The members that report a nonzero value for `counter`.
-    func members(with counter: String) -> [MemberRecord] {
-        self.members.filter {
-            self.report(of: $0.node)?.counters.contains { $0.name == counter && $0.value > 0 } ?? false
-        }
+    /// The members whose status satisfies `condition`.
+    func members(where condition: (NodeStatus) -> Bool) -> [MemberRecord] {
+        self.members.filter { self.report(of: $0.node).map(condition) ?? false }
     }
 }
 

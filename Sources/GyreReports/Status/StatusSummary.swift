@@ -183,10 +183,7 @@ package struct StatusSummary: Sendable {
                 "the cluster has not formed yet and cannot serve requests: more than half of its nodes must be up\(advice)"
             )
         }
-        for row in rows {
-            guard
-                row.report?.counters.contains(where: { $0.name == NodeStatus.identityInUse && $0.value > 0 }) ?? false
-            else { continue }
+        for row in rows where row.report?.process.isIdentityInUse == true {
             problems.append("another process is using the identity of \(row.record.name): stop that process")
         }
         problems += Self.openTransactions(rows)
@@ -256,7 +253,9 @@ package struct StatusSummary: Sendable {
     }
 
     private func node(_ row: Row) -> JSONText {
-        .object([
+        let certificate = row.report?.security.certificate
+        let counters = row.report?.counters.sorted { $0.key < $1.key }.map { ($0.key, JSONText.unsigned($0.value)) }
+        return .object([
             ("name", .text(row.record.name)), ("node", .text(row.record.node.description)),
             ("state", .text(row.state)), ("address", .text(row.record.address.description)),
             ("zone", .text(row.record.zone)), ("weight", .integer(Int64(row.record.weight))),
@@ -273,10 +272,13 @@ package struct StatusSummary: Sendable {
             ("health_fault", row.healthFault.map { .text($0.rawValue) } ?? .null),
             ("sheds_clients", row.shedsClients.map { .bool($0) } ?? .null),
             ("cannot_reach", .list(row.faults.map(self.link))),
-            (
-                "counters",
-                row.report.map { .object($0.counters.map { ($0.name, JSONText.unsigned($0.value)) }) } ?? .null
-            ),
+            ("disk_size_bytes", row.room.map { .unsigned($0.sizeBytes) } ?? .null),
+            ("tombstones", row.report.flatMap { $0.disk.hasFigures ? JSONText.unsigned($0.disk.tombstones) : nil } ?? .null),
+            ("connections", row.report.map { .integer(Int64($0.process.connections)) } ?? .null),
+            ("transactions_open", row.report.map { .integer(Int64($0.transactions.open)) } ?? .null),
+            ("clock_ahead_ms", row.report.map { .integer($0.clock.aheadMilliseconds) } ?? .null),
+            ("certificate_expires_ms", certificate.map { .unsigned($0.expires.milliseconds) } ?? .null),
+            ("counters", counters.map { .object($0) } ?? .null),
         ])
     }
 }

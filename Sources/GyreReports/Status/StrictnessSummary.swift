@@ -24,7 +24,7 @@ package struct StrictnessSummary: Sendable {
         let members = status.members.filter { $0.state != .removed }.sorted { ($0.name, $0.node) < ($1.name, $1.node) }
         let nodes = members.compactMap { member in
             status.report(of: member.node).map { report in
-                (name: member.name, figures: StrictnessFigures(report) ?? StrictnessFigures())
+                (name: member.name, figures: report.strictness)
             }
         }
         let all = nodes.map(\.figures)
@@ -57,7 +57,7 @@ package struct StrictnessSummary: Sendable {
     }
 
     private static func settingNote(_ reports: [NodeStatus]) -> String? {
-        let figures = reports.compactMap(StrictnessFigures.init)
+        let figures = reports.map(\.strictness)
         if figures.contains(where: { !$0.isRedisStrict && $0.inForce.databases &+ $0.waiting.databases == 0 }) {
             return "strict-redis is off, so the Redis databases are in available mode: while nodes are down or "
                 + "partitioned, reads can be stale, acknowledged updates can be lost, and a lock can have two holders. "
@@ -119,9 +119,7 @@ extension JSONText {
 extension GyreClient {
     /// The cluster's note about strict mode, if there is one.
     package func strictnessNote() async throws(GyreError) -> String? {
-        guard case .status(let report) = try await self.call(.admin(.status)) else {
-            throw GyreError(.unexpectedResponse)
-        }
+        let report = try await self.ask(StatusQuestion())
         return StrictnessSummary(ClusterStatus(reports: [report])).note
     }
 }

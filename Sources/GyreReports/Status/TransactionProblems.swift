@@ -9,14 +9,11 @@ extension StatusSummary {
         var ages: [String: UInt64] = [:]
         let members = MemberProblems(rows, replicas: 0)
         let removable = Set(rows.filter(\.mayBeRemoved).map { members.argument(for: $0.record) })
-        for counter in rows.compactMap(\.report).flatMap(\.counters)
-        where counter.name.hasPrefix(NodeStatus.transactionWaits) {
-            let parts = counter.name.dropFirst(NodeStatus.transactionWaits.count).split(separator: "_")
-            guard parts.count == 2 else { continue }
-            let (id, node) = (String(parts[0]), String(parts[1]))
-            let row = rows.first { $0.record.node.description == node }
-            deciders[id, default: []].insert(row.map { members.argument(for: $0.record) } ?? node)
-            ages[id] = max(ages[id] ?? 0, counter.value)
+        for wait in rows.compactMap(\.report).flatMap(\.transactions.waits) {
+            let id = hexadecimal(wait.transaction)
+            let row = rows.first { $0.record.node == wait.node }
+            deciders[id, default: []].insert(row.map { members.argument(for: $0.record) } ?? wait.node.description)
+            ages[id] = max(ages[id] ?? 0, wait.milliseconds)
         }
         return deciders.keys.sorted().map { id -> String in
             let names = deciders[id, default: []].sorted()

@@ -1,6 +1,6 @@
 package import GyreMessages
 
-/// The partition transfers to and from one node, derived from the counters in its report.
+/// The partition transfers to and from one node.
 package struct Transfer: Sendable {
     /// The number of partitions that the node still has to receive or hand over.
     package let partitionsLeft: UInt64
@@ -10,10 +10,8 @@ package struct Transfer: Sendable {
     package let estimateSeconds: UInt64?
 
     package init(_ report: NodeStatus) {
-        func figure(_ name: String) -> UInt64 { report.counter(name) ?? 0 }
-        let missing = figure("transfer_partitions_missing")
-        self.partitionsLeft = missing + figure("transfer_partitions_foreign")
-        self.bytesPerSecond = figure(NodeStatus.transferRate)
-        self.estimateSeconds = report.counter(NodeStatus.transferSecondsLeft)
+        self.partitionsLeft = report.transfers.partitionsMissing + report.transfers.partitionsForeign
+        self.bytesPerSecond = report.transfers.bytesPerSecond
+        self.estimateSeconds = report.transfers.secondsLeft
     }
 }

@@ -65,8 +65,17 @@ final class BackupMonitor {
         }
     }
 
+    func show(_ call: QuestionCall<BackupsQuestion>) {
+        call.finish(.success(BackupsQuestion.Answer(self.ledger, now: call.shell.clusterTime.milliseconds)))
+    }
+
+    func exchange(_ exchange: BackupExchange, _ call: QuestionCall<BackupExchange>) {
+        self.merge(exchange.ledger, call.shell)
+        call.finish(.success(self.ledger))
+    }
+
     /// Merges another node's ledger into this one. If writing the file fails, the next merge tries again.
-    func merge(_ other: BackupLedger, _ shell: NodeShell) {
+    private func merge(_ other: BackupLedger, _ shell: NodeShell) {
         self.ledger.merge(other, at: shell.clusterTime.milliseconds)
         self.save(shell) { _ in }
     }

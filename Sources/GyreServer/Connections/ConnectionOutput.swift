@@ -59,9 +59,13 @@ struct ConnectionOutput {
     }
 
     /// Appends a response in Gyre's own protocol.
-    mutating func append(_ response: ClientResponse, tag: UInt64) throws(WireError) -> Added {
+    mutating func append(_ response: ClientResponse, tag: UInt64, forPreviousRelease: Bool) throws(WireError) -> Added {
         let before = self.bytes.readableBytes
-        try FrameEncoder.encode(response, tag: tag, into: &self.bytes)
+        if forPreviousRelease {
+            try FrameEncoder.encode(.response(tag: tag, response), forPreviousRelease: true, into: &self.bytes)
+        } else {
+            try FrameEncoder.encode(response, tag: tag, into: &self.bytes)
+        }
         return self.added(since: before)
     }
 

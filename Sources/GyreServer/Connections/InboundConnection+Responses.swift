@@ -5,13 +5,13 @@ import NIOCore
 
 /// Encoding the responses to a native client.
 extension InboundConnection {
-    private static var tooLarge: ClientResponse { .failed(.tooLarge(limit: UInt64(WireLimits.recordFrameBytesMax))) }
+    private static var tooLarge: ClientResponse { .failed(.tooLarge(.messageBytes, WireLimits.recordFrameBytesMax)) }
 
     /// Appends a response, or an error if it is too large to send. Returns the size of the response, or zero after an
     /// error.
     func write(_ response: ClientResponse, tag: UInt64) -> Int {
         do throws(WireError) {
-            let added = try self.output.append(response, tag: tag)
+            let added = try self.output.append(response, tag: tag, forPreviousRelease: self.isPreviousRelease)
             self.note(added)
             return added.bytes
         } catch {
@@ -26,7 +26,10 @@ extension InboundConnection {
         let encoded = self.shell.encodeAside { try FrameEncoder.parts(of: response, tag: tag) }
         let frame = encoded.assumeIsolated().flatMapErrorThrowing { _ -> FrameParts in
             self.shell.counters.framesUnsendable += 1
-            return try FrameEncoder.parts(of: Self.tooLarge, tag: tag)
+            var bytes = ByteBuffer()
+            try FrameEncoder.encode(
+                .response(tag: tag, Self.tooLarge), forPreviousRelease: self.isPreviousRelease, into: &bytes)
+            return FrameParts([bytes])
         }
         let bytes = response.recordBytes
         self.output.append(frame.nonisolated(), bytes: bytes)

@@ -76,6 +76,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     private(set) lazy var origin = AccessOrigin(
         listener: self.access.requester == .owner && !self.security.isEncrypted ? "socket" : "gyre",
         address: self.remote)
+    private(set) var isPreviousRelease = false
     /// When a backup read on this connection was last written to the audit log.
     private var backupNotedAt: Instant?
 
@@ -234,7 +235,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             tag: tag, bytes: bytes, started: self.shell.now.instant, operation: OperationKind.of(request))
         self.last = (entry.operation, entry.started)
         if case .list(let list) = request { entry.listed = list.bucket }
-        if case .admin(.inquire(let inquiry)) = request.unrelayed { entry.isFeed = inquiry.topic == .changes }
+        if case .admin(.changes) = request.unrelayed { entry.isFeed = true }
         if let operation = request.keyOperation { entry.returnsMembers = operation.returnsMembers }
         let hasRoom = self.shell.requests.admits(bytes)
         self.inFlightCount += 1
@@ -252,9 +253,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             }
             return self.shell.perform(operation, for: address, timeout: timeout, trace: nil)
         }
-        if case .admin = request, let reason = self.shell.refusalOfHashes(request, self.access, self.origin) {
-            return self.reply(.failed(.denied(reason)), to: address.request)
-        }
+        if case .admin = request { return self.deliverIfAllowed(address, request, timeout: timeout) }
         let isWatched = self.shell.watches(self.access.requester)
         guard !isWatched || self.shell.audit == nil && self.access.allows(request.accessNeed) else {
             return self.deliverIfAllowed(address, request, timeout: timeout)
@@ -308,7 +307,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
 
     private func answer(to result: LoginResult) -> ClientResponse {
         switch result {
-        case .user: .access(AccessReport(mode: self.shell.access.mode, users: []))
+        case .user: self.isPreviousRelease ? .access(AccessReport(mode: self.shell.access.mode, users: [])) : .done
         case .wrong:
             .failed(.denied("authentication failed: the user name or secret is wrong, or the user is disabled"))
         case .busy: .failed(.overloaded)
@@ -346,9 +345,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         let span = self.shell.now.instant.since(entry.started)
         self.shell.counters.record(entry.operation, response, valueBytes: entry.bytes, took: span)
         let bytes: Int
-        if case .status(let report) = response {
-            bytes = self.write(.status(self.shell.completed(report)), tag: entry.tag)
-        } else if response.recordBytes >= PeerMessage.longBytes, case .client = self.phase {
+        if response.recordBytes >= PeerMessage.longBytes, case .client = self.phase {
             bytes = self.write(long: response, tag: entry.tag)
         } else {
             bytes = self.write(self.shown(response, for: entry), tag: entry.tag)
@@ -359,7 +356,9 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     }
 
     func append(_ frame: Frame) {
-        do throws(WireError) { try FrameEncoder.encode(frame, into: &self.output.bytes) } catch {
+        do throws(WireError) {
+            try FrameEncoder.encode(frame, forPreviousRelease: self.isPreviousRelease, into: &self.output.bytes)
+        } catch {
             self.shell.counters.framesUnsendable += 1
         }
         self.announceOutput()
@@ -386,6 +385,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
 
     private func onHello(_ hello: Hello) {
         let identity = self.shell.identity
+        self.isPreviousRelease = hello.isOfPreviousRelease
         if let reason = hello.versionObjection { return self.refuseHandshake(reason) }
         switch hello.role {
         case .client(let name):
@@ -398,22 +398,24 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             self.hello = (name, self.shell.now.instant)
         case .peer(let node, let address, let partitionCount, let replicas):
             let mine = (identity.cluster, identity.partitionCount, self.shell.node.handshakeReplicas)
-            if let reason = SettingsRefusal(
-                address: identity.address, mine: mine, yours: (hello.cluster, partitionCount, replicas))?.reason
-                ?? self.shell.objection(to: node, self.security)
+            if let refusal = SettingsRefusal(
+                address: identity.address, mine: mine, yours: (hello.cluster, partitionCount, replicas))
             {
+                return self.refuseHandshake(refusal.reason, .settings, from: address)
+            }
+            if let reason = self.shell.objection(to: node, self.security) {
                 return self.refuseHandshake(reason, from: address)
             }
             if let refusal = self.shell.refusal(ofFormatIn: hello) {
                 // The peer's reply tells whether this is a wiped member, which then gives up its newer format.
                 if self.shell.withNode({ $0.isUnusedAndAlone }) { self.shell.dialBack(node, address) }
-                return self.refuseHandshake(refusal.reason, from: address)
+                return self.refuseHandshake(refusal.reason, .settings, from: address)
             }
             if node == identity.node {
                 let isLoop = self.shell.isLocalDial(from: self.context?.remoteAddress)
                 guard isLoop else {
                     self.shell.noteTwin(at: address)
-                    return self.refuseHandshake(self.shell.asTwin.reason)
+                    return self.refuseHandshake(self.shell.asTwin.reason, .twin(self.shell.asTwin))
                 }
             }
             self.shell.peerClaims[self.id] = (node, address)
@@ -435,10 +437,10 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
             "the node has reached its limit of \(self.shell.limits.connectionsMax) connections; try another node")
     }
 
-    private func refuseHandshake(_ reason: String, from peer: PeerAddress? = nil) {
+    private func refuseHandshake(_ reason: String, _ cause: RefusalCause = .other, from peer: PeerAddress? = nil) {
         self.shell.counters.handshakesRefused += 1
         self.shell.notice("handshake refused", about: peer, ["reason": "\(reason)", "remote": "\(self.remote)"])
-        self.refuse(reason)
+        self.refuse(reason, cause)
     }
 
     /// Closes the connection unless it has completed its handshake.
@@ -450,9 +452,9 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
     // MARK: - End
 
     /// Sends `reason` in the form that suits the phase, and closes the connection once it is written.
-    private func refuse(_ reason: String) {
+    private func refuse(_ reason: String, _ cause: RefusalCause = .other) {
         switch self.phase {
-        case .handshake: self.append(.helloReply(.refused(reason: reason)))
+        case .handshake: self.append(.helloReply(.refused(reason: reason, cause: cause)))
         // The error belongs to no request, so it has a tag that no client uses.
         case .client: self.append(.response(tag: .max, .failed(.badRequest(reason))))
         case .peer, .region, .closed: break

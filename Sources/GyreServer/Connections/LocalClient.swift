@@ -187,11 +187,7 @@ final class LocalCaller {
         self.shell.counters.record(entry.operation, response, valueBytes: entry.bytes, took: span)
         entry.span?.end(with: response)
         self.shell.publishClusterTime()
-        if case .status(let report) = response {
-            entry.promise.succeed(.status(self.shell.completed(report)))
-        } else {
-            entry.promise.succeed(response)
-        }
+        entry.promise.succeed(response)
     }
 
     /// Fails all pending requests with a timeout, because the node will not answer them.

@@ -1,4 +1,3 @@
-import GyreAdmin
 import GyreBase
 import GyreLevelDB
 import GyreMembership
@@ -79,7 +78,7 @@ extension NodeShell {
 
     private func noteRestart() {
         self.repair.isRestarting = true
-        if let settings = self.settings { self.repair.carriedSettings?.save(settings.allChanges) }
+        if let settings = self.settings.inForce { self.repair.carriedSettings?.save(settings.allChanges) }
     }
 
     private func restartAtOnce(_ message: Logger.Message, reason: String) {
@@ -96,34 +95,5 @@ extension NodeShell {
         self.repair.note = note
         let log = self.log
         note.write(to: file) { log.warning("cannot write the file 'members' in the data directory") }
-    }
-
-    var damageReport: DamageReport {
-        let damage = self.node.damage
-        let names = damage.corruptKeys + damage.suspectKeys
-        var report = DamageReport()
-        report.ranges = damage.ranges.prefix(DamageReport.namedMax).map {
-            "\(hexadecimal($0.lowerBound.rawValue))-\(hexadecimal($0.upperBound.rawValue))"
-        }
-        report.rangeCount = damage.ranges.count
-        func text(_ name: ObjectName) -> DamageReport.Key {
-            DamageReport.Key(bucket: String(buffer: name.bucket), key: String(buffer: name.key))
-        }
-        report.keys = names.prefix(DamageReport.namedMax).map(text)
-        report.longContextKey = self.node.longContextKey.map(text)
-        report.keyCount = names.count
-        report.isOutdated = damage.mayHaveRevived
-        report.obstacle = self.repair.obstacle
-        return report
-    }
-
-    func acceptLoss() -> DamageReport {
-        let report = self.damageReport
-        guard report.hasLoss else { return report }
-        self.log.warning(
-            "continuing with the copies that remain, as an operator has requested",
-            metadata: ["ranges": "\(report.rangeCount)", "keys": "\(report.keyCount)"])
-        self.deliver(.acceptLoss)
-        return report
     }
 }

@@ -39,15 +39,12 @@ struct OtherCopies {
         let replaced = records.compactMap(\.replaces)
         for record in records where record.node != me && record.state.ownsRanges && !replaced.contains(record.node) {
             let report = reports.first { $0.me == record.node }
-            func has(_ names: String...) -> Bool {
-                report?.counters.contains { names.contains($0.name) && $0.value > 0 } ?? false
-            }
             let isRebuilding = record.replaces.map { old in records.contains { $0.node == old } } ?? false
-            if refusing.contains(record.address) || isRebuilding || has(NodeStatus.storeOutdated) {
+            if refusing.contains(record.address) || isRebuilding || report?.damage.isOutdated == true {
                 self.lost.append(record.name)
-            } else if report == nil || has(NodeStatus.figuresMissing) {
+            } else if report?.disk.hasFigures != true {
                 self.silent.append(record.name)
-            } else if report?.shortfall.isDisjoint(with: .damage) == false {
+            } else if report?.damage.shortfall.isDisjoint(with: .damage) == false {
                 self.damaged.append(record.name)
             } else {
                 self.intact += 1
@@ -57,7 +54,7 @@ struct OtherCopies {
 
     /// Asks the nodes at `addresses`, and then the other members that they know.
     static func ask(
-        _ question: StatusQuestion, at addresses: [PeerAddress], besides me: NodeID, at own: PeerAddress,
+        _ question: StatusSurvey, at addresses: [PeerAddress], besides me: NodeID, at own: PeerAddress,
         on loop: any EventLoop
     ) async -> OtherCopies {
         let first = Array(Set(addresses).subtracting([own])).sorted()

@@ -71,7 +71,7 @@ struct StoreDecisions {
     }
 
     private func otherCopies(_ identity: NodeIdentity, _ addresses: [PeerAddress]) async -> OtherCopies {
-        let question = StatusQuestion(cluster: self.options.cluster, clusterID: identity.clusterID, tls: self.tls)
+        let question = StatusSurvey(cluster: self.options.cluster, clusterID: identity.clusterID, tls: self.tls)
         return await OtherCopies.ask(
             question, at: self.options.allSeeds + addresses, besides: identity.node,
             at: self.options.advertise ?? self.options.listen, on: self.loop)

@@ -19,8 +19,6 @@ final class WaitingNode: Sendable {
         var connections = 0
     }
 
-    /// The words by which other nodes recognize the refusal.
-    static let refusalMark = "is waiting because its store"
     fileprivate static let connectionsMax = 256
 
     fileprivate let me: MemberRecord
@@ -46,7 +44,7 @@ final class WaitingNode: Sendable {
     var isLossAccepted: Bool { self.state.withLock { $0.isLossAccepted } }
 
     /// The text with which connections are refused.
-    var refusal: String { "\(self.me.name) \(Self.refusalMark) \(self.state.withLock { $0.reason })" }
+    var refusal: String { "\(self.me.name) is waiting because its store \(self.state.withLock { $0.reason })" }
 
     /// Returns whether the reason has changed.
     func explain(_ reason: String) -> Bool { self.state.withLock { exchange(&$0.reason, with: reason) != reason } }
@@ -106,6 +104,7 @@ private final class WaitingConnection: ChannelInboundHandler {
     private let isOwner: Bool
     private var decoder = FrameDecoder()
     private var bytes = 0
+    private var isPreviousRelease = false
 
     init(_ node: WaitingNode, isOwner: Bool) {
         self.node = node
@@ -143,10 +142,11 @@ private final class WaitingConnection: ChannelInboundHandler {
     func errorCaught(context: ChannelHandlerContext, error: any Error) { context.close(promise: nil) }
 
     private func admits(_ hello: Hello, _ context: ChannelHandlerContext) -> Bool {
+        self.isPreviousRelease = hello.isOfPreviousRelease
         guard hello.role == .client(name: AcceptLossQuestion.clientName), self.node.cause != nil,
             self.isOwner || self.node.isOpen, hello.cluster.isEmpty || hello.cluster == self.node.cluster
         else {
-            self.send(.helloReply(.refused(reason: self.node.refusal)), context)
+            self.send(.helloReply(.refused(reason: self.node.refusal, cause: .unusableStore)), context)
             return false
         }
         let version = min(hello.protocolVersion, WireLimits.protocolVersion)
@@ -157,16 +157,22 @@ private final class WaitingConnection: ChannelInboundHandler {
         return true
     }
 
+    private var status: NodeStatus {
+        var status = NodeStatus(
+            me: self.node.me.node, cluster: self.node.cluster,
+            members: [MemberView(record: self.node.me, ownedSlots: 0)], partitionCount: 1_024, replicas: 1,
+            ringEpoch: 0, ringHash: 0, keys: 0, diskBytes: 0)
+        status.damage.isUnusable = true
+        return status
+    }
+
     private func response(to request: AdminRequest) -> ClientResponse {
         switch request {
         case .relay(self.node.me.node, let request): return self.response(to: request)
-        case .status:
-            return .status(
-                NodeStatus(
-                    me: self.node.me.node, cluster: self.node.cluster,
-                    members: [MemberView(record: self.node.me, ownedSlots: 0)], partitionCount: 1_024, replicas: 1,
-                    ringEpoch: 0, ringHash: 0, keys: 0, diskBytes: 0, hints: [],
-                    counters: [NodeStatus.Counter(name: AcceptLossQuestion.waitingCounter, value: 1)]))
+        // The previous release asks in this form.
+        case .status: return .status(self.status)
+        case .inquire(let inquiry) where inquiry.topic == StatusQuestion.topic:
+            return StatusQuestion.response(.success(self.status))
         case .inquire(let inquiry) where inquiry.topic == AcceptLossQuestion.topic:
             var report = DamageReport()
             report.unusable = self.node.cause
@@ -178,7 +184,7 @@ private final class WaitingConnection: ChannelInboundHandler {
 
     private func send(_ frame: Frame, _ context: ChannelHandlerContext) {
         var buffer = ByteBuffer()
-        do { try FrameEncoder.encode(frame, into: &buffer) } catch { return context.close(promise: nil) }
+        do { try FrameEncoder.encode(frame, forPreviousRelease: self.isPreviousRelease, into: &buffer) } catch { return context.close(promise: nil) }
         context.writeAndFlush(self.wrapOutboundOut(buffer), promise: nil)
     }
 }

@@ -132,7 +132,7 @@ struct IdentityCheck {
     }
 
     private func checkAbsence(_ report: NodeStatus, at now: WallTime) throws(ServerError) {
-        guard let presence = self.presence, let most = self.awayMax, let since = Presence.since(in: report) else {
+        guard let presence = self.presence, let most = self.awayMax, let since = report.process.presentSince else {
             return
         }
         let absence = presence.absence(from: since, at: now)
@@ -177,7 +177,7 @@ struct IdentityCheck {
         await self.question.ask(addresses, on: loop).reports
     }
 
-    private var question: StatusQuestion {
-        StatusQuestion(cluster: self.cluster, clusterID: self.clusterID, tls: self.tls)
+    private var question: StatusSurvey {
+        StatusSurvey(cluster: self.cluster, clusterID: self.clusterID, tls: self.tls)
     }
 }

@@ -1,5 +1,4 @@
 import GyreBase
-import GyreMessages
 import NIOCore
 
 /// The time at which a node last took part in its cluster, which it writes to disk about once a minute. After a
@@ -55,17 +54,5 @@ struct Presence: Equatable, Sendable {
         else { return nil }
         self.last = WallTime(milliseconds: last)
         self.since = WallTime(milliseconds: since)
-    }
-
-    /// The name of the status counter that reports `since` in milliseconds since the epoch. Its value is 0 while the
-    /// node waits for a peer to confirm that it may return.
-    static let counterName = "present_since_milliseconds"
-
-    /// Since when the sender of `report` has been present, or nil if the report does not say.
-    static func since(in report: NodeStatus) -> WallTime? {
-        guard let counter = report.counters.first(where: { $0.name == Self.counterName }), counter.value > 0 else {
-            return nil
-        }
-        return WallTime(milliseconds: counter.value)
     }
 }

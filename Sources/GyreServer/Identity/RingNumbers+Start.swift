@@ -81,7 +81,7 @@ extension RingNumbers {
     ) async -> UInt64? {
         let noted = directory.identity.numbers?.replicas
         if directory.hasPlacement, let recorded = noted ?? directory.ring?.replicas.map(UInt64.init) { return recorded }
-        let reports = await StatusQuestion(cluster: options.cluster, clusterID: directory.identity.clusterID, tls: tls)
+        let reports = await StatusSurvey(cluster: options.cluster, clusterID: directory.identity.clusterID, tls: tls)
             .askBriefly(options.otherSeeds, on: loop)
         let formed = reports.first { $0.cluster == options.cluster && $0.ringEpoch > 0 }
         return formed.map { UInt64($0.replicas) } ?? (directory.identity.replaces == nil ? nil : noted)

@@ -35,7 +35,7 @@ enum OutcomeLabel: Int, CaseIterable {
         switch response {
         case .operated(.readTimedOut): .timeout
         case .stored, .found, .status, .location, .explained, .repairing, .buckets, .ring, .listed, .cut,
-            .moment, .cleared, .access, .inquired, .operated:
+            .moment, .cleared, .access, .inquired, .operated, .takeoverView, .done:
             .done
         case .notFound: .notFound
         case .failed(let failure):
@@ -187,21 +187,21 @@ final class ShellCounters {
         self.answered.record(operation, response, valueBytes: valueBytes, took: span)
     }
 
-    /// The names and values of the counters for the status report, in a fixed order.
-    var named: [NodeStatus.Counter] {
+    /// The counters for the status, by name.
+    var named: [String: UInt64] {
         [
-            NodeStatus.Counter(name: "connections_accepted", value: self.connectionsAccepted),
-            NodeStatus.Counter(name: "connections_refused", value: self.connectionsRefused),
-            NodeStatus.Counter(name: "denied", value: self.denied),
-            NodeStatus.Counter(name: "dials_failed", value: self.dialsFailed),
-            NodeStatus.Counter(name: "frames_rejected", value: self.framesRejected),
-            NodeStatus.Counter(name: "frames_unsendable", value: self.framesUnsendable),
-            NodeStatus.Counter(name: "handshakes_refused", value: self.handshakesRefused),
-            NodeStatus.Counter(name: "logins_failed", value: self.loginsFailed),
-            NodeStatus.Counter(name: "peer_messages_dropped", value: self.peerMessagesDropped),
-            NodeStatus.Counter(name: "slow_readers", value: self.slowReaders),
-            NodeStatus.Counter(name: "storage_batches", value: self.storageBatches),
-            NodeStatus.Counter(name: "storage_requests", value: self.storageRequests),
+            "connections_accepted": self.connectionsAccepted,
+            "connections_refused": self.connectionsRefused,
+            "denied": self.denied,
+            "dials_failed": self.dialsFailed,
+            "frames_rejected": self.framesRejected,
+            "frames_unsendable": self.framesUnsendable,
+            "handshakes_refused": self.handshakesRefused,
+            "logins_failed": self.loginsFailed,
+            "peer_messages_dropped": self.peerMessagesDropped,
+            "slow_readers": self.slowReaders,
+            "storage_batches": self.storageBatches,
+            "storage_requests": self.storageRequests,
         ]
     }
 }

@@ -19,7 +19,7 @@ enum Migration {
         let identity = DataDirectory.storedIdentity(in: options.dataDirectory)
         // `IdentityCheck` asks the seeds of a migrated directory, together with its stored members.
         guard identity?.needsMigration ?? true else { return }
-        let question = StatusQuestion(cluster: options.cluster, clusterID: identity?.clusterID, tls: tls)
+        let question = StatusSurvey(cluster: options.cluster, clusterID: identity?.clusterID, tls: tls)
         // Members that only the store lists are asked by `IdentityCheck`, after it has been opened.
         let addresses = Set(options.otherSeeds + MembersNote(in: options.dataDirectory).addresses).sorted()
         try Self.refuseOlderCluster(await question.ask(addresses, on: loop))
@@ -28,7 +28,7 @@ enum Migration {
 
     /// Throws if a node that answered runs a version before the previous release, or can still be rolled back to one.
     /// This node could not talk to the former, and would raise the format of the latter's whole cluster.
-    static func refuseOlderCluster(_ answers: StatusQuestion.Answers) throws(ServerError) {
+    static func refuseOlderCluster(_ answers: StatusSurvey.Answers) throws(ServerError) {
         let release = FormatVersion.previousRelease
         if let address = answers.outdated.first {
             throw .refused(

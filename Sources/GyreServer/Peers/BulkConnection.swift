@@ -120,7 +120,7 @@ final class BulkConnection: ChannelInboundHandler {
     /// Checks that the handshake reply comes from the same peer as the link's. Returns the reason for rejecting it, or
     /// nil.
     private func objection(to frame: Frame) -> String? {
-        if case .helloReply(.refused(let reason)) = frame { return reason }
+        if case .helloReply(.refused(let reason, _)) = frame { return reason }
         guard case .helloReply(let reply) = frame, let welcome = reply.accepted else {
             return "the peer sent an unexpected frame"
         }

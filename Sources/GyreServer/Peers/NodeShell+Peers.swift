@@ -3,6 +3,7 @@ import GyreMembership
 import GyreMessages
 import GyreNode
 import GyreRedis
+import GyreWire
 import Logging
 import NIOCore
 
@@ -73,6 +74,17 @@ extension NodeShell {
         if !isTaken { self.counters.peerMessagesDropped += 1 }
     }
 
+    /// Appends a frame that every peer can read. Returns false if the message cannot be encoded.
+    func encode(_ message: PeerMessage, into buffer: inout ByteBuffer) -> Bool {
+        do throws(WireError) {
+            try FrameEncoder.encode(.peer(message), forPreviousRelease: !self.hasAdoptedCurrent, into: &buffer)
+            return true
+        } catch {
+            self.counters.framesUnsendable += 1
+            return false
+        }
+    }
+
     /// Buffers a message for a peer that has dialed this node and is being dialed back. Returns false if it was not
     /// buffered.
     func buffer(_ message: PeerMessage, for node: NodeID) -> Bool {
@@ -92,9 +104,7 @@ extension NodeShell {
             self.delayedMarkers.removeAll { $0.node == node }
             return self.delayedMarkers.append((node, message))
         }
-        if case .published(let channel, let text) = message {
-            return self.redis.receive(text, on: channel, from: node)
-        }
+        if case .redis(let message) = message { return self.redis.receive(message, from: node) }
         if case .forward(let tag, let milliseconds, .admin(.relay(self.identity.node, let request))) = message {
             return self.ask(request, timeout: .milliseconds(Int64(milliseconds))) {
                 self.pass(.forwarded(tag: tag, $0), to: node)

@@ -192,15 +192,14 @@ final class PeerLink: ChannelInboundHandler {
 
     private func onReply(_ reply: HelloReply) {
         if let welcome = reply.accepted { return self.onWelcome(welcome) }
-        if case .refused(let reason) = reply { self.onRefusal(reason) }
+        if case .refused(let reason, let cause) = reply { self.onRefusal(reason, cause) }
     }
 
-    private func onRefusal(_ reason: String) {
+    private func onRefusal(_ reason: String, _ cause: RefusalCause) {
         self.shell.counters.handshakesRefused += 1
-        let isSetting = SettingsRefusal.isOne(reason)
         self.shell.notice("peer refused the handshake", about: self.address, ["reason": "\(reason)"])
-        if isSetting { self.shell.deliver(.peerRefused(self.address)) }
-        if let twin = TwinRefusal(reason: reason) {
+        if cause == .settings { self.shell.deliver(.peerRefused(self.address)) }
+        if case .twin(let twin) = cause {
             self.isLoop = self.shell.onTwin(twin)
             if self.isLoop { self.shell.deliver(.peerUp(self.shell.identity.node, self.address)) }
         }
@@ -211,7 +210,7 @@ final class PeerLink: ChannelInboundHandler {
     private func onWelcome(_ welcome: Welcome) {
         let node = welcome.node
         if let region = welcome.region, let refusal = self.shell.refusal(of: node, in: region, at: self.address) {
-            return self.onRefusal(refusal.reason)
+            return self.onRefusal(refusal.reason, .settings)
         }
         guard welcome.cluster == self.shell.identity.cluster else {
             self.explain(.refused, "the peer belongs to cluster '\(welcome.cluster)'")
@@ -271,7 +270,7 @@ final class PeerLink: ChannelInboundHandler {
         guard self.early.node == nil || self.early.node == node,
             self.early.messages.readableBytes < Self.earlyBytesMax
         else { return false }
-        guard (try? FrameEncoder.encode(message, into: &self.early.messages)) != nil else { return false }
+        guard self.shell.encode(message, into: &self.early.messages) else { return false }
         self.early.node = node
         self.early.count += 1
         return true
@@ -342,10 +341,7 @@ final class PeerLink: ChannelInboundHandler {
     private func write(_ message: PeerMessage) -> Bool {
         if !self.addToBatch(message) {
             self.batch.end(into: &self.output.bytes)
-            do throws(WireError) { try FrameEncoder.encode(message, into: &self.output.bytes) } catch {
-                self.shell.counters.framesUnsendable += 1
-                return false
-            }
+            guard self.shell.encode(message, into: &self.output.bytes) else { return false }
         }
         self.shell.counters.peerSent[PeerKind.of(message).rawValue] &+= 1
         self.markDirty()
@@ -355,7 +351,8 @@ final class PeerLink: ChannelInboundHandler {
     /// Returns false if the message needs a frame of its own.
     private func addToBatch(_ message: PeerMessage) -> Bool {
         // Check the size first, so that a large record is not encoded twice.
-        guard message.recordBytes < MessageBatch.entryBytesMax, self.batch.append(message)
+        guard message.recordBytes < MessageBatch.entryBytesMax,
+            self.shell.hasAdoptedCurrent || message.needsNoTranslation, self.batch.append(message)
         else { return false }
         if self.batch.isFull { self.batch.end(into: &self.output.bytes) }
         return true

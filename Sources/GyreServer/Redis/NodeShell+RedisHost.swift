@@ -76,9 +76,16 @@ extension NodeShell: RedisHost {
         }.cancel
     }
 
-    func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?) {
+    func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits {
+        self.withNode { $0.collectionLimits(in: bucket) }
+    }
+
+    func defaultTTL(in bucket: ByteBuffer) -> UInt64? { self.withNode { $0.defaultTTL(in: bucket) } }
+    func takeExpiredHashes() -> [ObjectName] { self.withNode { $0.takeExpiredHashes() } }
+
+    func send(_ message: RedisMessage, to node: NodeID?) {
         for link in node.map({ self.links[$0].map { [$0] } ?? [] }) ?? self.links.all {
-            if !link.send(.published(channel: channel, message: message)) { self.counters.peerMessagesDropped += 1 }
+            if !link.send(.redis(message)) { self.counters.peerMessagesDropped += 1 }
         }
     }
 

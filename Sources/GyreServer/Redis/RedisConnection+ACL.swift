@@ -1,3 +1,4 @@
+import GyreAdmin
 import GyreBase
 import GyreMessages
 import GyreNode
@@ -249,11 +250,11 @@ extension RedisConnection {
 
     /// Writes the change to the audit log and then asks the node to apply it. `then` receives the error, if any.
     private func change(_ name: UserName, _ changes: [UserChange], isNew: Bool, then: @escaping (Reply?) -> Void) {
-        let request = AdminRequest.access(.change(name, changes, mustBeNew: isNew))
+        let request = AccessRequest.change(name, changes, mustBeNew: isNew)
         let shell = self.shell
-        shell.record(shell.event(of: request, self.access, self.origin)) { failure in
+        shell.record(shell.event(of: request.use, at: shell.identity.node, self.access, self.origin)) { failure in
             if let failure { return then(.error("ERR \(failure)")) }
-            shell.calls.ask(.admin(request), timeout: shell.limits.respTimeout) { response in
+            shell.calls.ask(.admin(.access(request)), timeout: shell.limits.respTimeout) { response in
                 if case .failed(let failure) = response { return then(Reply(failure)) }
                 then(nil)
             }

@@ -24,12 +24,6 @@ struct ShellRegions {
 extension NodeShell {
     var isLinked: Bool { self.node.isLinked }
 
-    var regionsAnswer: RegionsQuestion.Answer {
-        RegionsQuestion.Answer(
-            region: self.node.regionName, links: self.node.linkFigures, removal: self.node.regionRemoval,
-            hasLinksOff: self.node.hasLinksOff)
-    }
-
     func refusal(ofWritesTo bucket: ByteBuffer) -> Failure? { self.withNode { $0.refusal(ofWritesTo: bucket) } }
 
     func sendToRegions(_ message: ByteBuffer, on channel: ByteBuffer) {
@@ -40,7 +34,7 @@ extension NodeShell {
         switch effect {
         case .send(let number, let message): self.regions.links[number]?.send(message)
         case .close(let number): self.regions.links[number]?.end()
-        case .findLargeCollection(let number): self.findLargeCollections(forLink: number)
+        case .findLargeCollection(let number): StrictnessGuard(self).findLargeCollections(forLink: number)
         case .replay(let tag, let request):
             self.redis.executor.replay(request) { self.deliver(.link(.replayed(tag, $0))) }
         case .dial(let address):

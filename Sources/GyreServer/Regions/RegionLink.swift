@@ -99,7 +99,7 @@ final class RegionLink: ChannelInboundHandler {
             if let reason = welcome.versionObjection { return self.end("the remote node \(reason)") }
             self.decoder.completeHandshake()
             self.shell.deliver(.link(.opened(self.number, dialled: self.dialled)))
-        case .helloReply(.refused(let reason)): self.end(reason)
+        case .helloReply(.refused(let reason, _)): self.end(reason)
         case .hello, .helloReply, .request, .response, .batch: self.end("the remote node sent an unexpected frame")
         }
     }
@@ -111,7 +111,7 @@ final class RegionLink: ChannelInboundHandler {
     }
 
     func send(_ message: PeerMessage) {
-        if case .published = message, self.unsentBytes + self.output.readableBytes > Self.messageBytesMax {
+        if case .redis = message, self.unsentBytes + self.output.readableBytes > Self.messageBytesMax {
             self.shell.counters.peerMessagesDropped += 1
         } else {
             self.write(.peer(message))
@@ -120,7 +120,7 @@ final class RegionLink: ChannelInboundHandler {
 
     private func write(_ frame: Frame) {
         if self.output.readableBytes == 0 { self.shell.loop.assumeIsolated().execute(self.flush) }
-        do { try FrameEncoder.encode(frame, into: &self.output) } catch {
+        do { try FrameEncoder.encode(frame, forPreviousRelease: !self.shell.hasAdoptedCurrent, into: &self.output) } catch {
             self.shell.counters.framesUnsendable += 1
             self.end("\(error)")
         }

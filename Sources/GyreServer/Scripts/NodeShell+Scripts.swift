@@ -9,11 +9,6 @@ import NIOCore
 extension NodeShell {
     var runsScripts: Bool { self.limits.runsScripts }
 
-    /// The status counters for scripts.
-    var scriptCounters: [NodeStatus.Counter] {
-        self.runsScripts && !ScriptProcess.hasSeccomp ? [.init(name: "scripts_without_seccomp", value: 1)] : []
-    }
-
     func hash(ofScript body: ByteBuffer) -> String { ScriptHash.of(body) }
     func killScripts(where isMeant: (UserName?) -> Bool) -> Bool { self.scriptProcesses.kill(where: isMeant) }
 

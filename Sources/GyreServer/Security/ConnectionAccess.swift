@@ -1,3 +1,4 @@
+import GyreAdmin
 import GyreBase
 import GyreMessages
 import GyreRedis
@@ -47,11 +48,9 @@ struct ConnectionAccess: Sendable {
             && names.allSatisfy { self.allowance.objection(to: .bucket(.read, $0.bucket), key: $0.key) == nil }
     }
 
-    /// Returns the reason why the client may not send `request`, or nil if it may.
-    func objection(to request: ClientRequest) -> String? {
-        // A backup needs the bucket list. Allow it to users who may read all buckets, as they see the names anyway.
-        if case .admin(.bucketList) = request, self.allowance.objection(to: .everywhere(.read)) == nil { return nil }
-        let isDelete = if case .write(.delete) = request { true } else { false }
-        return self.allowance.objection(to: request.accessNeed, key: request.name?.key, isDelete: isDelete)
+    /// Returns the reason why the client may not send a request, or nil if it may.
+    func objection(to use: RequestUse) -> String? {
+        if let other = use.otherNeed, self.allowance.objection(to: other) == nil { return nil }
+        return self.allowance.objection(to: use.need, key: use.key, isDelete: use.isDelete)
     }
 }

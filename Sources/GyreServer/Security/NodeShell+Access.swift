@@ -82,31 +82,31 @@ extension NodeShell {
         of request: ClientRequest, from access: ConnectionAccess, _ origin: AccessOrigin, lists: [ObjectName] = []
     ) -> Admission {
         let answerer = if case .admin(.relay(let node, _)) = request { node } else { self.identity.node }
-        let request = request.unrelayed
-        let operation = request.auditName
-        let mode = self.accessMode(for: access.requester)
-        if mode != .off, let reason = self.objection(to: request, from: access), !access.mayRead(allOf: lists) {
+        let use = self.use(of: request.unrelayed, from: access)
+        let mode = use.kind == .secrets && UserExport(self).hasUsers ? .on : self.accessMode(for: access.requester)
+        if mode != .off, let reason = self.objection(to: use, from: access), !access.mayRead(allOf: lists) {
             let isRefused = mode == .on
-            self.noteDenied(reason, operation, request.bucket, access, origin, isRefused: isRefused)
+            self.noteDenied(reason, use.name, use.bucket, access, origin, isRefused: isRefused)
             if isRefused { return .refused(reason) }
         }
         guard let audit = self.audit else { return .taken }
-        if case .admin(let admin) = request, admin.isChange {
-            var event = self.event(of: admin, access, origin)
-            if case .inquire(let inquiry) = admin, let change = try? SettingsChange(inquiry) {
-                event.subject = AuditText(self.member(answerer)?.name ?? "\(answerer)")
-                event.change = AuditText(change.text, bytesMax: AuditText.keyBytesMax)
-            }
-            return .recorded(event)
-        }
-        if let category = request.auditCategory, let bucket = request.bucket, audit.covers(bucket) {
-            var event = self.event(category, operation, bucket, access, origin, result: "ok")
-            if audit.log.hasKeys, let key = request.name?.key {
-                event.key = AuditText(key, bytesMax: AuditText.keyBytesMax)
-            }
+        if use.kind.isLoggedFirst { return .recorded(self.event(of: use, at: answerer, access, origin)) }
+        if use.kind != .view, let bucket = use.bucket, audit.covers(bucket) {
+            var event = self.event(use.kind == .write ? .write : .read, use.name, bucket, access, origin, result: "ok")
+            if audit.log.hasKeys, let key = use.key { event.key = AuditText(key, bytesMax: AuditText.keyBytesMax) }
             audit.log.note(event)
         }
         return .taken
+    }
+
+    /// The longest question that is decoded for a client that must log in and has not. Decoding occupies the loop.
+    private static let anonymousQuestionBytesMax = 1 << 10
+
+    private func use(of request: ClientRequest, from access: ConnectionAccess) -> RequestUse {
+        guard case .admin(.inquire(let inquiry)) = request else { return request.use }
+        let isAnonymous = self.accessMode(for: access.requester) == .on && access.allowance.objection(to: .login) != nil
+        if isAnonymous, inquiry.body.readableBytes > Self.anonymousQuestionBytesMax { return request.use }
+        return QuestionTable.question(in: inquiry)?.use ?? request.use
     }
 
     /// Checks and audits the gets and writes that make up one request. Returns the reason for a refusal, or nil if all
@@ -118,7 +118,7 @@ extension NodeShell {
         var parts = parts()
         // Logging a part marks it as done, so move a denied part to the front, where it ends the loop at once.
         if self.accessMode(for: access.requester) == .on,
-            let denied = parts.first(where: { access.objection(to: $0) != nil })
+            let denied = parts.first(where: { access.objection(to: $0.use) != nil })
         {
             parts.insert(denied, at: 0)
         }
@@ -137,13 +137,13 @@ extension NodeShell {
         return page
     }
 
-    /// Returns the reason why the client may not send `request`, or nil if it may. The authentication mode is ignored.
+    /// Returns the reason why the client may not send a request, or nil if it may. The authentication mode is ignored.
     ///
     /// Unless TLS is required, status requests need no login. Nodes query each other's status as clients, and without
     /// TLS any process that reaches the port could pose as a node anyway.
-    private func objection(to request: ClientRequest, from access: ConnectionAccess) -> String? {
-        guard let reason = access.objection(to: request) else { return nil }
-        return request.accessNeed == .status && self.tls?.mode != .require ? nil : reason
+    private func objection(to use: RequestUse, from access: ConnectionAccess) -> String? {
+        guard let reason = access.objection(to: use) else { return nil }
+        return use.need == .status && self.tls?.mode != .require ? nil : reason
     }
 
     /// Records a request that was or would be denied, in the log and the audit log.
@@ -180,27 +180,18 @@ extension NodeShell {
             isFromOwner: access.requester == .owner)
     }
 
-    /// Builds the audit event for an administrative command.
-    func event(of request: AdminRequest, _ access: ConnectionAccess, _ origin: AccessOrigin) -> AuditEvent {
-        let whole = ClientRequest.admin(request)
-        var event = self.event(.admin, whole.auditName, whole.bucket, access, origin, result: "ok")
-        switch request {
-        case .access(.change(let name, let changes, _)):
-            event.subject = AuditText(name.bytes)
-            event.change = AuditText(changes.map(\.auditText).joined(separator: "; "), bytesMax: AuditText.keyBytesMax)
-        case .ring(.join(let node)), .ring(.leave(let node, _)), .ring(.remove(let node, _)),
-            .ring(.takePlace(_, let node)), .ring(.takeOver(_, let node)), .ring(.withdraw(let node)):
-            event.subject = AuditText(self.member(node)?.name ?? "\(node)")
-        case .inquire(let inquiry) where inquiry.topic == .changeRegions:
-            guard let change = try? RegionChange(fieldBytes: inquiry.body) else { break }
-            event.subject = AuditText(change.region)
-            let words = [change.seeds.isEmpty ? "remove" : "add"] + change.seeds
-            let flag = change.isForced ? (change.seeds.isEmpty ? " --force" : " --merge") : ""
-            event.change = AuditText(
-                words.joined(separator: " ") + flag,
-                bytesMax: AuditText.keyBytesMax)
-        default: break
+    /// Builds the audit event for an administrative command that `answerer` runs.
+    func event(of use: RequestUse, at answerer: NodeID, _ access: ConnectionAccess, _ origin: AccessOrigin) -> AuditEvent {
+        func name(of node: NodeID) -> AuditText { AuditText(self.member(node)?.name ?? "\(node)") }
+        var event = self.event(.admin, use.name, use.bucket, access, origin, result: "ok")
+        switch use.subject {
+        case .user(let user): event.subject = AuditText(user.bytes)
+        case .region(let region): event.subject = AuditText(region)
+        case .member(let node): event.subject = name(of: node)
+        case .answerer: event.subject = name(of: answerer)
+        case nil: break
         }
+        event.change = use.change.map { AuditText($0, bytesMax: AuditText.keyBytesMax) }
         return event
     }
 

@@ -12,7 +12,7 @@ extension NodeShell {
     /// the read.
     func segmentBehindPatterns(_ request: ClientRequest, from access: ConnectionAccess) -> SegmentID? {
         guard case .get(let get) = request, get.name.bucket == SegmentID.bucket,
-            self.accessMode(for: access.requester) != .off, access.objection(to: request) != nil,
+            self.accessMode(for: access.requester) != .off, access.objection(to: request.use) != nil,
             access.allowance.rights.allows(.read, on: SegmentID.bucket)
         else { return nil }
         return SegmentID(key: get.name.key)

@@ -9,25 +9,15 @@ import NIOCore
 ///   write ballot], metadata, counted value
 /// - 2 get: name, quorum R, quorum PR, u8 flags: 1 omit values (`headOnly`), 2 `hasExpiringFields`
 /// - 3 delete: id, name, seen, quorum W, quorum PW
-/// - 4 status
-/// - 5 locate: name
-/// - 6 bucket list
-/// - 7 bucket show: counted bucket
-/// - 8 bucket set: counted bucket, list (≤ 32) of bucket changes
 /// - 9 list: optional counted bucket (≤ 255), counted prefix (≤ 4,096), position, u32 limit
 /// - 11 moment: optional u64 hybrid time
 /// - 12 clear: counted bucket (≤ 255), counted prefix (≤ 4,096), moment, position, optional end position
-/// - 13 access: access request
 /// - 14 login: user name, counted secret (≤ 1,024)
 /// - 15 get, by a reader that supports journals: as 2, then a journal mark
-/// - 0x10 explain: name
-/// - 0x11 repair: repair
-/// - 0x12 repair counts: u64 ID
-/// - 0x13 repair cancel: u64 ID
 /// - 0x20 ring: ring request
 /// - 0x21 transaction: list of reads, list of writes
 /// - 0x22 inquiry: u8 topic, counted JSON (≤ 1 MiB)
-/// - 0x23 relay: node, a request for that node (type 4, 10, 0x11 to 0x13, 0x20, 0x22 or 0x25)
+/// - 0x23 relay: node, a request for that node (see `mayBeRelayed`)
 /// - 0x24 key operation: name, quorums R, PR, W and PW, flag locks, optional u32 read timeout in ms, operation
 /// - 0x25 cut: cut request
 /// - 0x26 put with `ifUnchanged`: as 1
@@ -35,6 +25,9 @@ import NIOCore
 /// - 0x28 delegable delete: as 3
 /// - 0x30 exact moment
 /// - 0x31 clear with an exact moment: as 12, then the flag `isSurvey`
+/// - 0x32 key counts: counted bucket (≤ 255)
+/// - 0x33 changes: counted feed request (≤ 1 MiB)
+/// - 0x34 takeover view
 ///
 /// Several requests share these fields:
 ///
@@ -48,20 +41,10 @@ extension ClientRequest {
         static let put: UInt8 = 1
         static let get: UInt8 = 2
         static let delete: UInt8 = 3
-        static let status: UInt8 = 4
-        static let locate: UInt8 = 5
-        static let explain: UInt8 = 0x10
-        static let repair: UInt8 = 0x11
-        static let repairCounts: UInt8 = 0x12
-        static let repairCancel: UInt8 = 0x13
-        static let bucketList: UInt8 = 6
-        static let bucketShow: UInt8 = 7
-        static let bucketSet: UInt8 = 8
         static let ring: UInt8 = 0x20
         static let list: UInt8 = 9
         static let moment: UInt8 = 11
         static let clear: UInt8 = 12
-        static let access: UInt8 = 13
         static let login: UInt8 = 14
         static let getJournal: UInt8 = 15
         static let transact: UInt8 = 0x21
@@ -71,6 +54,9 @@ extension ClientRequest {
         static let cut: UInt8 = 0x25
         static let exactMoment: UInt8 = 0x30
         static let exactClear: UInt8 = 0x31
+        static let keyCounts: UInt8 = 0x32
+        static let changes: UInt8 = 0x33
+        static let takeoverView: UInt8 = 0x34
         // These have the layout of `put` or `delete`. They are separate kinds
         // because no flag bit is free.
         static let putIfUnchanged: UInt8 = 0x26
@@ -100,30 +86,16 @@ extension ClientRequest {
 
     private static func encode(_ request: AdminRequest, into buffer: inout ByteWriter) throws(DecodeError) {
         switch request {
-        case .status: buffer.writeInteger(Kind.status)
-        case .locate(let name):
-            buffer.writeInteger(Kind.locate)
-            name.encode(into: &buffer)
-        case .explain(let name):
-            buffer.writeInteger(Kind.explain)
-            name.encode(into: &buffer)
-        case .repair(let request):
-            buffer.writeInteger(Kind.repair)
-            try request.encode(into: &buffer)
-        case .repairCounts(let id):
-            buffer.writeInteger(Kind.repairCounts)
-            buffer.writeInteger(id)
-        case .repairCancel(let id):
-            buffer.writeInteger(Kind.repairCancel)
-            buffer.writeInteger(id)
-        case .bucketList: buffer.writeInteger(Kind.bucketList)
-        case .bucketShow(let name):
-            buffer.writeInteger(Kind.bucketShow)
-            name.encode(into: &buffer)
-        case .bucketSet(let name, let changes):
-            buffer.writeInteger(Kind.bucketSet)
-            name.encode(into: &buffer)
-            try BucketChange.encode(changes, into: &buffer)
+        case .status, .locate, .explain, .repair, .repairCounts, .repairCancel, .bucketList, .bucketShow, .bucketSet,
+            .access, .changeRegions, .regionBarrier, .strictRedis:
+            try request.encodePreviousKind(into: &buffer)
+        case .keyCounts(let bucket):
+            buffer.writeInteger(Kind.keyCounts)
+            try buffer.writeLimited(bucket, bytesMax: ObjectName.bucketBytesMax)
+        case .changes(let request):
+            buffer.writeInteger(Kind.changes)
+            try buffer.writeLimited(request.fieldBytes, bytesMax: Inquiry.bodyBytesMax)
+        case .takeoverView: buffer.writeInteger(Kind.takeoverView)
         case .ring(let request):
             buffer.writeInteger(Kind.ring)
             request.encode(into: &buffer)
@@ -135,9 +107,6 @@ extension ClientRequest {
         case .clear(let request):
             buffer.writeInteger(request.moment.isExact ? Kind.exactClear : Kind.clear)
             request.encode(into: &buffer)
-        case .access(let request):
-            buffer.writeInteger(Kind.access)
-            try request.encode(into: &buffer)
         case .transact(let commit):
             buffer.writeInteger(Kind.transact)
             try commit.encode(into: &buffer)
@@ -149,7 +118,7 @@ extension ClientRequest {
             try request.encode(into: &buffer)
         case .inquire(let inquiry):
             buffer.writeInteger(Kind.inquire)
-            buffer.writeInteger(inquiry.topic.rawValue)
+            buffer.writeInteger(inquiry.topic)
             try buffer.writeLimited(inquiry.body, bytesMax: Inquiry.bodyBytesMax)
         case .relay(let node, let request):
             guard request.mayBeRelayed else { throw .invalid(field: "relayed request") }
@@ -181,17 +150,10 @@ extension ClientRequest {
             var delete = try DeleteRequest(decoding: &buffer)
             delete.isDelegable = kind == Kind.delegableDelete
             self = .delete(delete)
-        case Kind.status: self = .admin(.status)
-        case Kind.locate: self = .admin(.locate(try ObjectName(decoding: &buffer)))
-        case Kind.explain: self = .admin(.explain(try ObjectName(decoding: &buffer)))
-        case Kind.repair: self = .admin(.repair(try RepairRequest(decoding: &buffer)))
-        case Kind.repairCounts: self = .admin(.repairCounts(id: try buffer.readFixed(as: UInt64.self)))
-        case Kind.repairCancel: self = .admin(.repairCancel(id: try buffer.readFixed(as: UInt64.self)))
-        case Kind.bucketList: self = .admin(.bucketList)
-        case Kind.bucketShow: self = .admin(.bucketShow(try BucketName(decoding: &buffer)))
-        case Kind.bucketSet:
-            let name = try BucketName(decoding: &buffer)
-            self = .admin(.bucketSet(name, try BucketChange.list(decoding: &buffer)))
+        case Kind.keyCounts: self = .admin(.keyCounts(try buffer.readCounted(bytesMax: ObjectName.bucketBytesMax)))
+        case Kind.changes:
+            self = .admin(.changes(try FeedRequest(fieldBytes: buffer.readCounted(bytesMax: Inquiry.bodyBytesMax))))
+        case Kind.takeoverView: self = .admin(.takeoverView)
         case Kind.ring: self = .admin(.ring(try RingRequest(decoding: &buffer)))
         case Kind.list: self = .list(try ListRequest(decoding: &buffer))
         case Kind.moment:
@@ -200,13 +162,12 @@ extension ClientRequest {
         case Kind.exactMoment: self = .admin(.exactMoment)
         case Kind.clear, Kind.exactClear:
             self = .admin(.clear(try ClearRequest(decoding: &buffer, isExact: kind == Kind.exactClear)))
-        case Kind.access: self = .admin(.access(try AccessRequest(decoding: &buffer)))
         case Kind.transact: self = .admin(.transact(try ClientCommit(decoding: &buffer)))
         case Kind.operate: self = .admin(.operate(try KeyOperationRequest(decoding: &buffer)))
         case Kind.cut: self = .admin(.cut(try CutRequest(decoding: &buffer)))
         case Kind.inquire:
-            let topic = Inquiry.Topic(rawValue: try buffer.readFixed())
-            self = .admin(.inquire(Inquiry(topic: topic, body: try buffer.readCounted(bytesMax: Inquiry.bodyBytesMax))))
+            let inquiry = try Inquiry(topic: buffer.readFixed(), body: buffer.readCounted(bytesMax: Inquiry.bodyBytesMax))
+            self = .admin(try AdminRequest(received: inquiry))
         // Nested relays are refused, because they could overflow the stack.
         case Kind.relay where !isRelayed:
             let node = try buffer.readNode()
@@ -217,7 +178,7 @@ extension ClientRequest {
         case Kind.login:
             let name = try UserName(decoding: &buffer)
             self = .admin(.login(name, secret: try buffer.readCounted(bytesMax: WireLimits.secretBytesMax)))
-        default: throw .invalid(field: "client request")
+        default: self = .admin(try AdminRequest(previousKind: kind, decoding: &buffer))
         }
     }
 }

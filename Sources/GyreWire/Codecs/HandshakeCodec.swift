@@ -69,6 +69,9 @@ extension Hello {
 /// - 2 refused: reason
 /// - 3 welcome of a peer by a node that has a region: as 1, then text region
 /// - 4 welcome with a cluster ID: see `Welcome`
+/// - 5 refused because settings differ: reason
+/// - 6 refused by a twin: reason, u64 start in ms, address, u64 process
+/// - 7 refused because the store is unusable: reason
 extension HelloReply {
     private enum Kind {
         // On the wire; never renumber.
@@ -76,6 +79,9 @@ extension HelloReply {
         static let refused: UInt8 = 2
         static let welcomeInRegion: UInt8 = 3
         static let welcomeWithID: UInt8 = 4
+        static let settingsDiffer: UInt8 = 5
+        static let twin: UInt8 = 6
+        static let unusableStore: UInt8 = 7
     }
 
     /// Appends the kind of reply, followed by its fields.
@@ -93,9 +99,18 @@ extension HelloReply {
         case .welcomeWithID(let welcome):
             buffer.writeInteger(Kind.welcomeWithID)
             try welcome.encode(into: &buffer)
-        case .refused(let reason):
-            buffer.writeInteger(Kind.refused)
+        case .refused(let reason, let cause):
+            switch cause {
+            case .other: buffer.writeInteger(Kind.refused)
+            case .settings: buffer.writeInteger(Kind.settingsDiffer)
+            case .twin: buffer.writeInteger(Kind.twin)
+            case .unusableStore: buffer.writeInteger(Kind.unusableStore)
+            }
             buffer.writeReason(reason)
+            guard case .twin(let twin) = cause else { return }
+            buffer.writeInteger(twin.startedAt.milliseconds)
+            try twin.address.encode(into: &buffer)
+            buffer.writeInteger(twin.process)
         }
     }
 
@@ -111,7 +126,15 @@ extension HelloReply {
                 protocolVersion: buffer.readFixed(), cluster: buffer.read(), node: buffer.readNode(),
                 region: buffer.read())
         case Kind.welcomeWithID: self = .welcomeWithID(try Welcome(decoding: &buffer))
-        case Kind.refused: self = .refused(reason: try buffer.readReason())
+        case Kind.refused: self = HelloReply(refusalText: try buffer.readReason())
+        case Kind.settingsDiffer: self = .refused(reason: try buffer.readReason(), cause: .settings)
+        case Kind.unusableStore: self = .refused(reason: try buffer.readReason(), cause: .unusableStore)
+        case Kind.twin:
+            let reason = try buffer.readReason()
+            let twin = try TwinRefusal(
+                startedAt: WallTime(milliseconds: buffer.readFixed()), address: PeerAddress(decoding: &buffer),
+                process: buffer.readFixed())
+            self = .refused(reason: reason, cause: .twin(twin))
         default: throw .invalid(field: "hello reply")
         }
     }

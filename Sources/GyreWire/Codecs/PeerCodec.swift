@@ -31,7 +31,6 @@ import NIOCore
 /// - 0x38 clocks: u64 wall clock in ms, u64 hybrid time, up to 1,024 clock readings until the end of the payload
 /// - 0x39 tombstones: tombstone message
 /// - 0x3A access: as 0x30, with user records
-/// - 0x3B published: counted channel, counted message
 /// - 0x3C fetchTail: u64 tag, name, journal mark. Answered by fetched.
 /// - 0x3D behind: u64 tag, journal mark
 /// - 0x3E transaction: node, u64 number, transaction message
@@ -41,6 +40,7 @@ import NIOCore
 /// - 0x42 clockProbe: u64 tag, clock probe
 /// - 0x44 fetchDigests: u64 tag, varint count, names
 /// - 0x45 digests: u64 tag, varint count, u64 digests
+/// - 0x46 redis: Redis message
 ///
 /// Some of these need an explanation:
 ///
@@ -48,8 +48,6 @@ import NIOCore
 ///   with its own state.
 /// - A clock reading is a node, its u64 wall clock in ms and the u64 age of the reading in ms.
 /// - A trace is a trace ID (16 bytes), a span ID (8 bytes) and u8 flags. Neither ID is all zeros.
-/// - `published` carries a pub/sub message between Redis clients. The receiver does not answer it and does not forward
-///   it to other nodes.
 /// - `behind` answers a replicate whose journal tail does not continue from what the replica has.
 /// - In a get or a fetchTail, a journal mark with the checksum 1 asks for part of a large collection. With the name 0,
 ///   a get returns the whole journal. With the name of the journal, the value of the answer is a page of up to 1 MiB
@@ -90,7 +88,7 @@ extension PeerMessage {
         case .region: .region
         case .tombstones: .tombstones
         case .access: .access
-        case .published: .published
+        case .redis: .redis
         }
     }
 
@@ -146,9 +144,7 @@ extension PeerMessage {
         case .ring(let message): message.encode(into: &buffer)
         case .list(_, let question): try question.encode(into: &buffer)
         case .listed(_, let answer): try answer.encode(into: &buffer)
-        case .published(let channel, let message):
-            buffer.writeCounted(channel)
-            buffer.writeCounted(message)
+        case .redis(let message): message.encode(into: &buffer)
         case .lock(let message): message.encode(into: &buffer)
         case .region(let message): message.encode(into: &buffer)
         case .cut(_, let message): message.encode(into: &buffer)
@@ -174,7 +170,7 @@ extension PeerMessage {
             .listed(let tag, _), .cut(let tag, _), .clockProbe(let tag, _), .fetchDigests(let tag, _),
             .digests(let tag, _):
             tag
-        case .membership, .repair, .buckets, .access, .ring, .published, .lock, .tombstones, .clocks, .traced,
+        case .membership, .repair, .buckets, .access, .ring, .redis, .lock, .tombstones, .clocks, .traced,
             .transaction, .region, .strictness:
             nil
         }
@@ -198,9 +194,8 @@ extension PeerMessage {
         case .buckets: self = .buckets(try BucketMessage(decoding: &buffer))
         case .strictness: self = .strictness(try StrictnessMessage(decoding: &buffer))
         case .access: self = .access(try AccessMessage(decoding: &buffer))
-        case .published:
-            let channel = try buffer.readCounted(bytesMax: WireLimits.frameBytesMax)
-            self = .published(channel: channel, message: try buffer.readCounted(bytesMax: WireLimits.frameBytesMax))
+        case .redis: self = .redis(try RedisMessage(decoding: &buffer))
+        case .published: self = try .redis(RedisMessage(channel: buffer.read(), message: buffer.read()))
         case .transaction:
             self = try .transaction(TransactionID(decoding: &buffer), TransactionMessage(decoding: &buffer))
         case .region: self = .region(try buffer.read())
@@ -275,7 +270,7 @@ extension PeerMessage {
         case .clockProbe: return .clockProbe(tag: tag, try ClockProbe(decoding: &buffer))
         case .hello, .helloReply, .clientRequest, .clientResponse, .restoreRequest, .membership, .repair, .buckets,
             .ring, .traced,
-            .lock, .clocks, .tombstones, .access, .published, .transaction, .region, .strictness, .batch:
+            .lock, .clocks, .tombstones, .access, .published, .redis, .transaction, .region, .strictness, .batch:
             throw .invalid(field: "peer message")
         }
     }

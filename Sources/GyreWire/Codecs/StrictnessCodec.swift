@@ -61,20 +61,3 @@ extension SwitchProgress {
         guard count <= countMax else { throw .tooMany(count: count, countMax: countMax) }
     }
 }
-
-extension BucketStrictness {
-    /// Appends `isSloppy` and `guarantee`.
-    func encode(into buffer: inout ByteWriter) {
-        buffer.writeFlag(self.isSloppy)
-        buffer.writeInteger(self.guarantee.rawValue)
-    }
-
-    /// Reads what `encode` wrote.
-    init(decoding buffer: inout ByteReader) throws(DecodeError) {
-        let isSloppy = try buffer.readFlag()
-        guard let guarantee = StrictGuarantee(rawValue: try buffer.readFixed()) else {
-            throw .invalid(field: "strict guarantee")
-        }
-        self.init(isSloppy: isSloppy, guarantee: guarantee)
-    }
-}

@@ -91,7 +91,7 @@ public enum FrameEncoder {
 
     /// Leaves room for the header, lets `body` write the payload, then fills the header in.
     @inline(__always)
-    private static func append(
+    static func append(
         _ kind: FrameKind, to buffer: inout ByteBuffer, body: (inout ByteWriter) throws(DecodeError) -> Void
     ) throws(WireError) {
         var out = ByteWriter(taking: &buffer)

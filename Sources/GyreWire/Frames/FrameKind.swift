@@ -58,7 +58,7 @@ public enum FrameKind: UInt8, Sendable, CaseIterable {
     case tombstones = 0x39
     /// `PeerMessage.access`.
     case access = 0x3A
-    /// `PeerMessage.published`.
+    /// `PeerMessage.redis`, as the previous release sends it.
     case published = 0x3B
     /// `PeerMessage.fetchTail`.
     case fetchTail = 0x3C
@@ -80,6 +80,8 @@ public enum FrameKind: UInt8, Sendable, CaseIterable {
     case fetchDigests = 0x44
     /// `PeerMessage.digests`.
     case digests = 0x45
+    /// `PeerMessage.redis`.
+    case redis = 0x46
 
     /// Whether this kind is valid only during the handshake.
     public var isHandshake: Bool { self == .hello || self == .helloReply }
@@ -131,11 +133,7 @@ public enum WireLimits {
     public static let secretBytesMax = 1_024
     /// The maximum number of members in one message.
     public static let membersMax = 1_024
-    /// The maximum number of counters in a status report.
-    public static let countersMax = 1_024
-    /// The longest name of a counter in UTF-8 bytes.
-    public static let counterNameBytesMax = 128
-    /// The maximum number of owners in a location report.
+    /// The maximum number of nodes in the lists about one key.
     public static let ownersMax = 255
 }
 

@@ -37,20 +37,10 @@ struct AuthCommand: AsyncParsableCommand {
     func run() async throws {
         try await self.cluster.withClient { client in
             let request = self.mode.flatMap { AccessMode(text: $0) }.map { AccessRequest.setMode($0) } ?? .mode
-            let report = try await client.access(request)
+            let report = try await client.ask(request)
             StandardStreams.writeLine(
                 self.cluster.json
                     ? JSONText.object([("auth", .text(report.mode.text))]).line : "auth is \(report.mode.text)")
         }
-    }
-}
-
-extension GyreClient {
-    /// Sends a request about users or the authentication mode, and returns the node's report.
-    func access(_ request: AccessRequest) async throws -> AccessReport {
-        guard case .access(let report) = try await self.call(.admin(.access(request))) else {
-            throw CommandFailure(.quorumMissed, "the node sent an unexpected response")
-        }
-        return report
     }
 }

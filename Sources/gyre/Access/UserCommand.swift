@@ -60,7 +60,7 @@ struct UserCommand: AsyncParsableCommand {
 
         func run() async throws {
             try await self.cluster.withClient { client in
-                let users = try await client.access(.users).users
+                let users = try await client.ask(AccessRequest.users).users
                 if self.cluster.json {
                     return StandardStreams.writeLine(JSONText.object([("users", .list(users.map(\.json)))]).line)
                 }
@@ -85,7 +85,7 @@ struct UserCommand: AsyncParsableCommand {
 
         func run() async throws {
             try await self.cluster.withClient { client in
-                guard let user = try await client.access(.user(try parsedUser(self.name))).users.first else {
+                guard let user = try await client.ask(AccessRequest.user(try parsedUser(self.name))).users.first else {
                     throw CommandFailure(
                         .notFound, "user \(self.name) does not exist; run 'gyre user list' to list the users")
                 }
@@ -138,7 +138,7 @@ struct UserCommand: AsyncParsableCommand {
             try await self.cluster.withClient { client in
                 let secret = self.dropOld ? nil : try self.password.secret()
                 let change = try secret.map { UserChange.addSecret(try StoredSecret($0)) } ?? .removeOldSecret
-                let before = try await client.access(.user(try parsedUser(self.name))).users.first
+                let before = try await client.ask(AccessRequest.user(try parsedUser(self.name))).users.first
                 let report = try await client.change(self.name, [change])
                 try report.write(json: self.cluster.json, secret: self.password.isGiven ? nil : secret)
                 if secret != nil, Int(before?.secretCount ?? 0) == UserRights.secretsMax {
@@ -171,7 +171,7 @@ struct UserCommand: AsyncParsableCommand {
 
         func run() async throws {
             try await self.cluster.withClient { client in
-                _ = try await client.access(.change(try parsedUser(self.name), [.remove], mustBeNew: false))
+                _ = try await client.ask(AccessRequest.change(try parsedUser(self.name), [.remove], mustBeNew: false))
                 StandardStreams.writeLine(
                     self.cluster.json ? JSONText.object([("removed", .text(self.name))]).line : "removed \(self.name)")
             }
@@ -228,7 +228,7 @@ extension StoredSecret {
 extension GyreClient {
     fileprivate func change(_ name: String, _ changes: [UserChange], mustBeNew: Bool = false) async throws -> UserReport
     {
-        let report = try await self.access(.change(try parsedUser(name), changes, mustBeNew: mustBeNew))
+        let report = try await self.ask(AccessRequest.change(try parsedUser(name), changes, mustBeNew: mustBeNew))
         guard let user = report.users.first else {
             throw CommandFailure(.quorumMissed, "the node sent an unexpected response")
         }

@@ -157,23 +157,22 @@ final class BenchRunner {
                 }
             }
         }
-        self.clients[0].submit(.admin(.status), timeout: .seconds(5)) { result in
+        self.clients[0].submit(StatusQuestion.clientRequest, timeout: .seconds(5)) { result in
             guard !self.isOver else { return }
-            switch result {
-            case .success(.status(let status)): self.describe(status, failed: failed)
-            case .success: self.start()
-            case .failure(let error): failed(error)
-            }
+            do { self.describe(try StatusQuestion.answer(toClient: result.get()), failed: failed) } catch { failed(error) }
         }
     }
 
     /// Finds out the quorums that the run uses, and then starts it.
     private func describe(_ status: NodeStatus, failed: @escaping (any Error) -> Void) {
-        guard let bucket = try? BucketName(self.bucket) else { preconditionFailure("the bucket's name was checked") }
-        self.clients[0].submit(.admin(.bucketShow(bucket)), timeout: .seconds(5)) { result in
+        guard let request = try? BucketQuestion.show(BucketName(self.bucket)).requestOfClient() else {
+            preconditionFailure("the bucket's name was checked")
+        }
+        self.clients[0].submit(request, timeout: .seconds(5)) { result in
             guard !self.isOver else { return }
             do {
-                self.cluster = try BenchCluster(status, GyreClient.bucket(in: result.get()), self.settings)
+                let bucket = try GyreClient.bucket(in: BucketQuestion.answer(toClient: result.get()))
+                self.cluster = try BenchCluster(status, bucket, self.settings)
                 self.start()
             } catch { failed(error) }
         }

@@ -64,7 +64,7 @@ struct LossAcceptance {
         for address in addresses {
             let node = try GyreClient(nodes: [address], options: options)
             let report = try? await node.freshReport(until: .now() + TimeAmount(self.timeout))
-            if let report, report.counters.contains(where: { $0.name == AcceptLossQuestion.waitingCounter }),
+            if let report, report.damage.isUnusable,
                 let member = report.members.first?.record, self.isChosen(member),
                 !accepted.contains(where: { $0.member.name == member.name }),
                 case .success(let lost) = await node.inquire(AcceptLossQuestion(), of: member, timeout: self.timeout)

@@ -31,14 +31,10 @@ struct RingCommand: AsyncParsableCommand {
 
     func run() async throws {
         try await self.cluster.withClient { client in
-            guard case .status(let report) = try await client.call(.admin(.status)) else {
-                throw CommandFailure(.quorumMissed, "the node sent an unexpected response")
-            }
+            let report = try await client.ask(StatusQuestion())
             guard let key = try self.encoded.key(or: self.key) else { return self.printRing(report) }
             let name = try objectName(self.bucket, key)
-            guard case .location(let location) = try await client.call(.admin(.locate(name))) else {
-                throw CommandFailure(.quorumMissed, "the node sent an unexpected response")
-            }
+            let location = try await client.ask(LocateQuestion(name))
             self.printLocation(location, of: key, report)
         }
     }

@@ -44,8 +44,7 @@ struct StrictRedisCommand: AsyncParsableCommand {
             guard let isOn = self.value.flatMap(SwitchText.value) else {
                 return self.write(try await self.look(client))
             }
-            let inquiry = Inquiry(topic: isOn ? .strictRedisOn : .strictRedisOff, body: ByteBuffer())
-            _ = try await client.call(.admin(.inquire(inquiry)))
+            try await client.ask(StrictRedisChange(isOn: isOn))
             let summary: StrictnessSummary
             do { summary = try await self.awaitAgreement(on: isOn, client) } catch let error as GyreError {
                 throw partialFailure(error, after: "one node has accepted the new setting")

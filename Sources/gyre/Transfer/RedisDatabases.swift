@@ -44,7 +44,7 @@ final class RedisDatabases: Sendable {
 
     init(_ client: GyreClient, waitsForNodes: Bool = true) async throws {
         // Fail without retries if the cluster does not respond at all.
-        _ = try await client.call(.admin(.status))
+        try await client.ask(StatusQuestion())
         let retries = ClusterRetries(waitsForNodes: waitsForNodes)
         guard case .moment(let moment) = try await retries.run({ try await client.call(.admin(.moment(after: nil))) })
         else { throw GyreError(Failure.unexpectedResponse) }

@@ -10,7 +10,7 @@ import Testing
 struct FailingRecordTests {
     /// Three times as many as an outbox of these tests may postpone.
     private let keys = (0..<48).map { "k\($0)" }
-    private let passed = ClientResponse.inquired(ByteBuffer())
+    private let passed = ClientResponse.done
 
     private func link(_ nodes: [Int]) throws -> LinkedRegions {
         let regions = try LinkedRegions(nodes: nodes, postponedMax: 16)

@@ -8,7 +8,7 @@ import Testing
 @Suite("The first fill of a region")
 struct FirstFillTests {
     private let keys = (0..<20).map { "k\($0)" }
-    private let passed = ClientResponse.inquired(ByteBuffer())
+    private let passed = ClientResponse.done
 
     private func writeKeys(in regions: LinkedRegions) throws {
         try regions.ask(self.keys.map { "SET \($0) v" }, in: 0)

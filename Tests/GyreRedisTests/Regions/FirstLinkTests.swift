@@ -88,6 +88,6 @@ struct FirstLinkTests {
         try regions.wait(.seconds(7))
         #expect(regions.links(of: 0) + regions.links(of: 1) == [])
         // This is too short for a new check.
-        #expect(try regions.ask(request, in: 0, timeout: .milliseconds(300)) == .inquired(ByteBuffer()))
+        #expect(try regions.ask(request, in: 0, timeout: .milliseconds(300)) == .done)
     }
 }

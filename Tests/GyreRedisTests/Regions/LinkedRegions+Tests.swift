@@ -10,7 +10,7 @@ extension LinkedRegions {
     static func linked(_ nodes: [Int], seed: UInt64 = 1, logBytes: UInt64 = 1 << 20) throws -> LinkedRegions {
         let regions = try LinkedRegions(nodes: nodes, seed: seed, logBytes: logBytes)
         for region in nodes.indices.dropFirst() {
-            try #require(try regions.add(region, home: .activeActive) == .inquired(ByteBuffer()))
+            try #require(try regions.add(region, home: .activeActive) == .done)
         }
         try regions.settle()
         return regions

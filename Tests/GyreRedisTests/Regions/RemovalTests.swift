@@ -13,11 +13,11 @@ struct RegionRemovalTests {
         try regions.sever(1)
         try regions.ask(["SET last ap"], in: 2)
         try regions.wait(.seconds(1))
-        #expect(try regions.ask(RegionChange(region: "ap", seeds: []).request, in: 0) == .inquired(ByteBuffer()))
+        #expect(try regions.ask(RegionChange(region: "ap", seeds: []).request, in: 0) == .done)
         try regions.wait(.seconds(1))
         try regions.sever(0)
         regions.cut(nil)
-        #expect(try regions.ask(.regionBarrier, in: 0) == .inquired(ByteBuffer()))
+        #expect(try regions.ask(.regionBarrier, in: 0) == .done)
         #expect((0..<3).map { regions.links(of: $0).map(\.region) } == [["us"], ["eu"], []])
         try regions.expect(["GET last"], "$2 ap")
     }

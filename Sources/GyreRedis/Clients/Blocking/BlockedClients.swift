@@ -192,7 +192,7 @@ final class BlockedClients {
         guard self.service.host.peerCount > 0 else { return }
         let waiter = WaiterAnnouncement.Waiter(
             node: self.service.host.nodeID.rawValue, since: self.announced(on: name)?.since ?? 0)
-        self.service.send(WaiterAnnouncement(name, waiter: waiter, isFilled: isFilled).encoded, on: .filled, to: node)
+        self.service.send(.filled(WaiterAnnouncement(name, waiter: waiter, isFilled: isFilled).encoded), to: node)
     }
 
     /// Handles the announcement of another node.

@@ -4,7 +4,7 @@ import NIOCore
 
 /// The message that a node of a small cluster broadcasts about a key for which clients may be blocked.
 ///
-/// On the channel `\0filled`: name, node, u64 time since which its first client has waited, u8 filled.
+/// In `RedisMessage.filled`: name, node, u64 time since which its first client has waited, u8 filled.
 struct WaiterAnnouncement {
     /// The longest-waiting client of the sender.
     struct Waiter {

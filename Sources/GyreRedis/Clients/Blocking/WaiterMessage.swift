@@ -4,7 +4,7 @@ import NIOCore
 
 /// What the nodes of a large cluster tell each other about blocked clients.
 ///
-/// A message on the channel `\0waiters` has a u8 type, a name and these fields:
+/// The body of `RedisMessage.waiters` has a u8 type, a name and these fields:
 ///
 /// - 1 register, to each reachable owner: varint since, u8 flags, varint read time
 /// - 2 filled, to an owner: varint serial number, or 0 if no acknowledgement is wanted

@@ -6,26 +6,24 @@ import GyreMessages
 import GyreNode
 import NIOCore
 
-/// Inquiries about long-running jobs.
-extension NodeShell {
+/// Lists the long-running jobs of a node.
+struct JobList {
+    private let shell: NodeShell
+
+    init(_ shell: NodeShell) { self.shell = shell }
+
     /// Lists the running jobs. The answer is asynchronous, because the number of hints comes from the store.
-    func jobs(
-        _ question: JobsQuestion, timeout: TimeSpan, then: @escaping (Result<JobsQuestion.Answer, Failure>) -> Void
-    ) {
-        if let id = question.repair { return then(.success(self.jobs(repair: id))) }
-        self.calls.ask(.admin(.status), timeout: timeout) { response in
-            switch response {
-            case .status(let report) where !report.hasDiskFigures: then(.failure(.timeout))
-            case .status(let report): then(.success(self.jobs(hints: report.hints)))
-            case .failed(let failure): then(.failure(failure))
-            default: then(.failure(.badRequest("the node sent an unexpected response")))
-            }
+    func answer(_ question: JobsQuestion, _ call: QuestionCall<JobsQuestion>) {
+        if let id = question.repair { return call.finish(.success(self.jobs(repair: id))) }
+        self.shell.calls.ask(.admin(.status), timeout: call.timeout) { response in
+            guard case .status(let status) = response else { return call.finish(.failure(Failure(response))) }
+            call.finish(status.disk.hasFigures ? .success(self.jobs(hints: status.hints)) : .failure(.timeout))
         }
     }
 
     private func jobs(repair id: UInt64) -> JobsQuestion.Answer {
-        var answer = JobsQuestion.Answer(now: self.clusterTime.milliseconds)
-        answer.repair = self.node.coordinatedRepair(id).map { request, duration in
+        var answer = JobsQuestion.Answer(now: self.shell.clusterTime.milliseconds)
+        answer.repair = self.shell.node.coordinatedRepair(id).map { request, duration in
             JobsQuestion.Repair(
                 bucket: request.bucket.map { String(buffer: $0) }, isDry: request.isDry,
                 nanoseconds: duration.nanoseconds)
@@ -34,18 +32,18 @@ extension NodeShell {
     }
 
     private func jobs(hints: [NodeStatus.Backlog]) -> JobsQuestion.Answer {
-        var answer = JobsQuestion.Answer(now: self.clusterTime.milliseconds)
-        for repair in self.node.repairsUnderWay {
+        var answer = JobsQuestion.Answer(now: self.shell.clusterTime.milliseconds)
+        for repair in self.shell.node.repairsUnderWay {
             let job = self.job(repair)
             if repair.began == nil { answer.repairParts.append(job) } else { answer.jobs.append(job) }
         }
-        if let counts = self.node.rebuildCounts {
+        if let counts = self.shell.node.rebuildCounts {
             answer.jobs.append(
                 Job(
                     "rebuild", "rebuilding its data from the other nodes", done: counts.compared, total: counts.planned,
                     unit: "comparisons"))
         }
-        if let counts = self.node.switchRepairCounts {
+        if let counts = self.shell.node.switchRepairCounts {
             answer.jobs.append(
                 Job(
                     "repair", "automatic, to bring the strict guarantee into force", done: counts.compared,
@@ -53,21 +51,21 @@ extension NodeShell {
         }
         self.addTransfers(to: &answer)
         for backlog in hints where backlog.count > 0 {
-            let name = self.called(backlog.target)
-            let isAway = self.member(backlog.target).map { $0.state != .removed && $0.liveness != .alive } ?? false
+            let name = self.shell.called(backlog.target)
+            let isAway = self.shell.member(backlog.target).map { $0.state != .removed && $0.liveness != .alive } ?? false
             answer.jobs.append(
                 Job(
                     "hints",
                     isAway ? "storing writes for \(name) until it is back" : "delivering writes that \(name) missed",
                     total: backlog.count, unit: "hints", milliseconds: backlog.ageMilliseconds))
         }
-        let seen = self.node.clientJobs
+        let seen = self.shell.node.clientJobs
         answer.clears = seen.clears.map(self.part)
-        if let (began, last) = seen.backupReads, self.isRecent(last), last > self.backupNote?.cameAt ?? .start {
+        if let (began, last) = seen.backupReads, self.isRecent(last), last > self.shell.backupNote?.cameAt ?? .start {
             answer.shared.append(
                 Job("backup", "a backup is reading the keys", milliseconds: self.milliseconds(since: began)))
         }
-        answer.lastBackup = self.backupNote?.last
+        answer.lastBackup = self.shell.backupNote?.last
         return answer
     }
 
@@ -75,7 +73,7 @@ extension NodeShell {
         let request = repair.request
         let limits = [
             request.bucket.map { "bucket \(String(buffer: $0))" }, request.partition.map { "partition \($0)" },
-            request.node.map { "with \(self.called($0))" },
+            request.node.map { "with \(self.shell.called($0))" },
         ].compactMap { $0 }
         let words =
             (limits.isEmpty ? ["all keys"] : limits) + (request.isDry ? ["dry run"] : [])
@@ -87,7 +85,7 @@ extension NodeShell {
     }
 
     private func addTransfers(to answer: inout JobsQuestion.Answer) {
-        let ring = self.node.transfers
+        let ring = self.shell.node.transfers
         if ring.partitionsMissing > 0 {
             answer.jobs.append(
                 Job(
@@ -102,7 +100,7 @@ extension NodeShell {
                     unit: "partitions"))
         }
         guard ring.isChanging else { return }
-        let names = ring.waitsFor.map(self.called).sorted().joined(separator: ", ")
+        let names = ring.waitsFor.map(self.shell.called).sorted().joined(separator: ", ")
         answer.shared.append(
             Job("transfer", "ring change in progress" + (names.isEmpty ? "" : ", waiting for \(names)")))
     }
@@ -113,12 +111,12 @@ extension NodeShell {
                 date: clear.date.rawValue, bucket: Array(clear.bucket.readableBytesView),
                 prefix: Array(clear.prefix.readableBytesView)),
             deleted: clear.deleted, positions: clear.positions, milliseconds: self.milliseconds(since: clear.began),
-            isActive: self.isRecent(clear.last) || self.node.isUnderWay(clear))
+            isActive: self.isRecent(clear.last) || self.shell.node.isUnderWay(clear))
     }
 
-    private func isRecent(_ instant: Instant) -> Bool { self.now.instant.since(instant) < ClientJobs.pauseMost }
+    private func isRecent(_ instant: Instant) -> Bool { self.shell.now.instant.since(instant) < ClientJobs.pauseMost }
 
     private func milliseconds(since instant: Instant) -> UInt64 {
-        UInt64(clamping: self.now.instant.since(instant).wholeMilliseconds)
+        UInt64(clamping: self.shell.now.instant.since(instant).wholeMilliseconds)
     }
 }

@@ -7,14 +7,18 @@ import Logging
 import NIOCore
 
 /// A node's part of a bug report, which the operator may share with third parties.
-extension NodeShell {
+struct ProcessReport {
+    private let shell: NodeShell
+
+    init(_ shell: NodeShell) { self.shell = shell }
+
     /// Describes the process, without reading the store or the users.
-    var reportAnswer: ReportQuestion.Answer {
+    var answer: ReportQuestion.Answer {
         func firstLine(_ path: String) -> String? {
             ProcessFigures.text(of: path)?.split(separator: "\n").first.map(String.init)
         }
         var facts = [
-            "version": gyreVersion, "started_at": RFC3339.format(self.startedAt), "time": RFC3339.format(self.now.wall),
+            "version": gyreVersion, "started_at": RFC3339.format(self.shell.startedAt), "time": RFC3339.format(self.shell.now.wall),
         ]
         facts["kernel"] = firstLine("/proc/sys/kernel/osrelease")
         facts["architecture"] = firstLine("/proc/sys/kernel/arch")
@@ -24,12 +28,12 @@ extension NodeShell {
             "processors": System.coreCount, "memory_bytes": SystemMemory.most, "open_files_max": OpenFiles.most,
             "resident_bytes": Int(clamping: ProcessFigures.residentBytes),
             "resident_bytes_max": usage.ru_maxrss &* 1_024, "cpu_s": usage.ru_utime.tv_sec &+ usage.ru_stime.tv_sec,
-            "client_memory_bytes": self.memory.used, "in_flight": self.inFlight,
-            "storage_in_flight": self.storageInFlight,
+            "client_memory_bytes": self.shell.memory.used, "in_flight": self.shell.inFlight,
+            "storage_in_flight": self.shell.storageInFlight,
         ]
         return ReportQuestion.Answer(
-            facts: facts, figures: figures, settings: self.settingsAnswer.settings,
-            log: (self.log.shared?.lines ?? []).map(\.reported))
+            facts: facts, figures: figures, settings: self.shell.settings.current.settings,
+            log: (self.shell.log.shared?.lines ?? []).map(\.reported))
     }
 }
 

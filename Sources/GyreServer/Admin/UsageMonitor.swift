@@ -9,36 +9,28 @@ import GyreRedis
 import GyreStorage
 import NIOCore
 
-/// The shell's state for monitoring the space that keys use.
-struct ShellUsage {
-    var gauges = BucketGauges()
+/// Monitors the space that keys use, and finds the largest keys. Confined to the shell's loop.
+final class UsageMonitor {
+    private unowned let shell: NodeShell
+    private var gauges = BucketGauges()
     /// Nil if the node has no on-disk store.
     var sizes: CollectionSizes?
     /// The keys of the collections on this node that are near their size limit.
-    var nearLimit: Set<ObjectName> = []
-}
+    private var nearLimit: Set<ObjectName> = []
 
-/// Inquiries about disk usage and the largest keys.
-extension NodeShell {
-    func collectionLimits(in bucket: ByteBuffer) -> CollectionLimits {
-        self.withNode { $0.collectionLimits(in: bucket) }
-    }
-
-    func defaultTTL(in bucket: ByteBuffer) -> UInt64? { self.withNode { $0.defaultTTL(in: bucket) } }
-
-    func takeExpiredHashes() -> [ObjectName] { self.withNode { $0.takeExpiredHashes() } }
+    init(_ shell: NodeShell) { self.shell = shell }
 
     /// Updates the bucket gauges, and watches the collections that may be near their limit. Call this once a second.
-    func sampleUsage() {
-        if self.now.instant >= self.usage.gauges.dueAt {
-            let began = self.now.instant
-            self.usage.gauges.set(self.withNode { $0.sumUsage() })
-            self.readClock()
+    func sample() {
+        if self.shell.now.instant >= self.gauges.dueAt {
+            let began = self.shell.now.instant
+            self.gauges.set(self.shell.withNode { $0.sumUsage() })
+            self.shell.readClock()
             // Summing can take milliseconds, so wait 500 times as long as it took, but at most 15 seconds.
-            self.usage.gauges.dueAt = began.advanced(by: min(.seconds(15), self.now.instant.since(began) * 500))
+            self.gauges.dueAt = began.advanced(by: min(.seconds(15), self.shell.now.instant.since(began) * 500))
         }
         let least = Collection.bytesMax / 100 * LargestKeysQuestion.nearLimitPercent
-        let large = self.withNode { node in
+        let large = self.shell.withNode { node in
             node.largeCollections(bytesLeast: least / CollectionSizes.factorMost).filter { key in
                 // Skip a collection that can still switch to the higher limit of large collections.
                 key.footprint.isLargeCollection || key.footprint.kind == .list
@@ -46,36 +38,33 @@ extension NodeShell {
             }
         }
         let wanted = Dictionary(large.map { ($0.name, Int($0.footprint.bytes)) }) { first, _ in first }
-        self.usage.nearLimit = self.usage.sizes?.watch(wanted, bytesLeast: least) ?? []
-        self.usage.gauges.nearLimit.record(self.usage.nearLimit.count)
+        self.nearLimit = self.sizes?.watch(wanted, bytesLeast: least) ?? []
+        self.gauges.nearLimit.record(self.nearLimit.count)
     }
 
-    /// The status counters for large collections and for collections near their size limit.
-    var usageCounters: [NodeStatus.Counter] {
-        let nearLimit = UInt64(self.usage.nearLimit.count)
-        let states = self.withNode { $0.largeCollectionStates() }
-        return [NodeStatus.Counter(name: LargestKeysQuestion.nearLimitCounter, value: nearLimit)]
-            + states.map { NodeStatus.Counter(name: $0.key.rawValue, value: UInt64($0.value)) }
+    var status: NodeStatus.Collections {
+        var status = NodeStatus.Collections()
+        status.nearLimit = self.nearLimit.count
+        status.states = Set(self.shell.withNode { $0.largeCollectionStates() }.filter { $0.value > 0 }.keys)
+        return status
     }
 
     /// Reports usage once all acknowledged writes are counted and expired keys are excluded.
-    func countUsage(
-        _ question: UsageQuestion, timeout: TimeSpan, then: @escaping (Result<UsageQuestion.Answer, Failure>) -> Void
-    ) {
-        self.calls.ask(.admin(KeyCounts.request(for: Database.buckets[0])), timeout: timeout) { _ in
+    func count(_ question: UsageQuestion, _ call: QuestionCall<UsageQuestion>) {
+        self.shell.calls.ask(.admin(.keyCounts(Database.buckets[0])), timeout: call.timeout) { _ in
             let wanted = question.partitions.map { Set($0) }
-            let found = self.withNode { node in node.sumUsage { wanted?.contains($0) ?? true } }
+            let found = self.shell.withNode { node in node.sumUsage { wanted?.contains($0) ?? true } }
             let buckets = found.largest(UsageQuestion.bucketsMax).map { name, usage in
                 UsageQuestion.Bucket(
                     name: Array(name.readableBytesView), keys: usage.keys, expiring: usage.expiring, bytes: usage.bytes)
             }
-            then(.success(UsageQuestion.Answer(buckets: buckets, marks: found.marks)))
+            call.finish(.success(UsageQuestion.Answer(buckets: buckets, marks: found.marks)))
         }
     }
 
     func largestKeys(_ question: LargestKeysQuestion) -> LargestKeysQuestion.Answer {
         let count = max(1, min(question.count, LargestKeysQuestion.countMax))
-        let found = self.withNode { node -> (keys: [LargeKey], isComplete: Bool) in
+        let found = self.shell.withNode { node -> (keys: [LargeKey], isComplete: Bool) in
             guard question.onlyLargeCollections == true else { return node.largestKeys(count) }
             var buckets: Set<ByteBuffer> = []
             let examples = node.storedLargeCollections().filter { buckets.insert($0.name.bucket).inserted }
@@ -85,12 +74,12 @@ extension NodeShell {
             var shown = LargestKeysQuestion.Key(
                 bucket: Array(key.name.bucket.readableBytesView), key: Array(key.name.key.readableBytesView),
                 type: "\(key.footprint.kind?.typeName ?? "string")", bytes: UInt64(key.footprint.bytes),
-                isNearLimit: self.usage.nearLimit.contains(key.name))
+                isNearLimit: self.nearLimit.contains(key.name))
             shown.isLargeCollection = key.footprint.isLargeCollection
             return shown
         }
         return LargestKeysQuestion.Answer(
-            keys: keys, isComplete: found.isComplete, hasSegments: self.mayHaveKeys(in: SegmentID.bucket))
+            keys: keys, isComplete: found.isComplete, hasSegments: self.shell.mayHaveKeys(in: SegmentID.bucket))
     }
 }
 

@@ -11,22 +11,26 @@ extension GyreServer {
     package static let internalClientName = "http listener"
 }
 
-/// Inquiries about connected clients and hot keys.
-extension NodeShell {
+/// Lists the connected clients and the keys that they request most.
+struct ClientActivity {
+    private let shell: NodeShell
+
+    init(_ shell: NodeShell) { self.shell = shell }
+
     func hotKeys(_ question: HotKeysQuestion) -> HotKeysQuestion.Answer {
-        let traffic = self.redis.traffic
+        let traffic = self.shell.redis.traffic
         let keys = traffic.hottest(min(max(0, question.count), HotKeysQuestion.countMax)).map {
             HotKeysQuestion.Key(
                 bucket: Array($0.bucket.readableBytesView), key: Array($0.key.readableBytesView), reads: $0.reads,
                 writes: $0.writes, variance: $0.variance)
         }
         return HotKeysQuestion.Answer(
-            milliseconds: UInt64(clamping: self.now.instant.since(traffic.began).wholeMilliseconds),
+            milliseconds: UInt64(clamping: self.shell.now.instant.since(traffic.began).wholeMilliseconds),
             requests: traffic.requests, keys: keys)
     }
 
     func clients(_ question: ConnectionsQuestion) -> ConnectionsQuestion.Answer {
-        let now = self.now.instant
+        let now = self.shell.now.instant
         var counts: [String: UInt32] = [:]
         // Descriptions are built lazily, because the status page asks often and lists only a few connections.
         var found: [(idle: TimeSpan, describe: () -> ClientConnection)] = []
@@ -34,7 +38,7 @@ extension NodeShell {
             counts[listener, default: 0] += 1
             found.append((idle, describe))
         }
-        for caller in self.connections.all {
+        for caller in self.shell.connections.all {
             switch caller {
             case .native(let connection):
                 guard let hello = connection.hello else { continue }

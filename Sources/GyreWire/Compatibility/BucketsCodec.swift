@@ -128,3 +128,20 @@ extension BucketReport {
         for _ in self.buckets { self.strictness.append(try BucketStrictness(decoding: &buffer)) }
     }
 }
+
+extension BucketStrictness {
+    /// Appends `isSloppy` and `guarantee`.
+    func encode(into buffer: inout ByteWriter) {
+        buffer.writeFlag(self.isSloppy)
+        buffer.writeInteger(self.guarantee.rawValue)
+    }
+
+    /// Reads what `encode` wrote.
+    init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        let isSloppy = try buffer.readFlag()
+        guard let guarantee = StrictGuarantee(rawValue: try buffer.readFixed()) else {
+            throw .invalid(field: "strict guarantee")
+        }
+        self.init(isSloppy: isSloppy, guarantee: guarantee)
+    }
+}

@@ -1,3 +1,4 @@
+import GyreAdmin
 import GyreBase
 import GyreMembership
 import GyreMessages
@@ -7,7 +8,7 @@ import NIOCore
 import NIOPosix
 
 /// Queries the status of other nodes as an ordinary client, before this node has started to serve.
-struct StatusQuestion {
+struct StatusSurvey {
     /// The timeout for connecting, and again for the response.
     private static let shortTimeout = TimeAmount.milliseconds(500)
     /// The timeout for retrying slow nodes if no node responded. A busy cluster must not be mistaken for one that is
@@ -128,6 +129,7 @@ private final class StatusAsker: ChannelInboundHandler {
     private let clusterID: ClusterID?
     private let promise: EventLoopPromise<NodeStatus>
     private var decoder = FrameDecoder()
+    private var isPreviousRelease = false
 
     init(cluster: String, clusterID: ClusterID?, promise: EventLoopPromise<NodeStatus>) {
         self.clusterID = clusterID
@@ -146,19 +148,19 @@ private final class StatusAsker: ChannelInboundHandler {
         do {
             while let frame = try self.decoder.next() {
                 switch frame {
-                case .helloReply(.refused(let reason)) where reason.contains(WaitingNode.refusalMark):
-                    self.promise.fail(StatusQuestion.Waiting())
+                case .helloReply(.refused(_, .unusableStore)):
+                    self.promise.fail(StatusSurvey.Waiting())
                 case .helloReply(let reply):
                     guard let welcome = reply.accepted, self.clusterID == nil || welcome.clusterID == self.clusterID
                     else {
                         return context.close(promise: nil)
                     }
-                    guard welcome.versionObjection == nil else { return self.promise.fail(StatusQuestion.Outdated()) }
+                    guard welcome.versionObjection == nil else { return self.promise.fail(StatusSurvey.Outdated()) }
                     self.decoder.completeHandshake()
-                    self.send(.request(tag: 1, timeoutMilliseconds: 3_000, .admin(.status)), context)
-                case .response(_, .status(let report)):
-                    self.promise.succeed(report)
-                case .hello, .request, .response, .peer, .batch: context.close(promise: nil)
+                    self.isPreviousRelease = welcome.isOfPreviousRelease
+                    self.send(.request(tag: 1, timeoutMilliseconds: 3_000, StatusQuestion.clientRequest), context)
+                case .response(_, let response): self.promise.succeed(try StatusQuestion.answer(in: response))
+                case .hello, .request, .peer, .batch: context.close(promise: nil)
                 }
             }
         } catch { context.close(promise: nil) }
@@ -173,7 +175,7 @@ private final class StatusAsker: ChannelInboundHandler {
 
     private func send(_ frame: Frame, _ context: ChannelHandlerContext) {
         var buffer = ByteBuffer()
-        do { try FrameEncoder.encode(frame, into: &buffer) } catch { return context.close(promise: nil) }
+        do { try FrameEncoder.encode(frame, forPreviousRelease: self.isPreviousRelease, into: &buffer) } catch { return context.close(promise: nil) }
         context.writeAndFlush(self.wrapOutboundOut(buffer), promise: nil)
     }
 }
