@@ -51,8 +51,10 @@ func product(_ name: String, of package: String, for trait: String) -> Target.De
 }
 
 /// A module; `needs` are the arrows that leave it.
-func module(_ name: String, _ needs: [Target.Dependency], resources: [Resource] = []) -> Target {
-    .target(name: name, dependencies: needs, resources: resources, swiftSettings: settings)
+func module(_ name: String, _ needs: [Target.Dependency], resources: [Resource] = [], archives: [String] = []) -> Target {
+    .target(
+        name: name, dependencies: needs, resources: resources, swiftSettings: settings,
+        linkerSettings: archives.map { .linkedLibrary(":\($0)") })
 }
 
 /// A module on the path of every request. In a release build of the server, other modules can inline and specialize its
@@ -156,7 +158,7 @@ let package = Package(
         hotModule("GyreExecutor", ["GyreBase", "GyreCausality", "GyreMessages", nioCore]),
         hotModule("GyreRedis", ["GyreBase", "GyreCausality", "GyreExecutor", "GyreMessages", nioCore, realModule]),
         module("GyreAdmin", ["GyreBase", "GyreMessages", nioCore]),
-        hotModule("GyreWire", ["GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", nioCore]),
+        hotModule("GyreWire", ["GyreAdmin", "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", nioCore]),
         hotModule(
             "GyreLevelDB",
             [
@@ -212,9 +214,9 @@ let package = Package(
         module(
             "GyreImportExport",
             [
-                "GyreBase", "GyreCausality", "GyreClient", "GyreExecutor", "GyreRedis", "GyreReports", "GyreSystem",
-                nioCore,
-            ]),
+                "CZlib", "GyreBase", "GyreCausality", "GyreClient", "GyreExecutor", "GyreMembership", "GyreRedis",
+                "GyreReports", "GyreSystem", nioCore, nioPosix,
+            ], archives: ["libz.a"]),
         module(
             "GyreHTTP",
             [
@@ -234,7 +236,7 @@ let package = Package(
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreServer", "GyreClient",
                 "GyreReports", "GyreMetrics", "GyreTracing", "GyreHTTP", "GyreBackup", "GyreSecurity",
                 "GyreTLS", "GyreAdmin", "GyreExecutor", "GyreRedis", "GyreS3",
-                "CProcess", "CYAML", "CZlib", "GyreSystem", "GyreImportExport", arguments,
+                "CProcess", "CYAML", "GyreSystem", "GyreImportExport", arguments,
                 histogram, lifecycle,
                 logging,
                 coreMetrics, nioCore,
@@ -245,7 +247,7 @@ let package = Package(
             // Yams, which imports all of Foundation: the stripped binary would more than double. Release builds also
             // pass `--static-swift-stdlib`, so that one file runs without Swift's libraries, and faster than with them.
             linkerSettings: [
-                .linkedLibrary(":libyaml.a"), .linkedLibrary(":libz.a"),
+                .linkedLibrary(":libyaml.a"),
                 .unsafeFlags(["-Xlinker", "-zrelro", "-Xlinker", "-znow"]),
             ]
         ),
@@ -301,7 +303,7 @@ let package = Package(
         tests(
             "GyreWireTests",
             [
-                "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreRing", "GyreWire", "WireChecks",
+                "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreRing", "GyreWire", "WireChecks", "GyreAdmin",
                 nioCore,
             ]
         ),

@@ -23,7 +23,7 @@ enum Arrows {
         "GyreRedis": words("GyreBase GyreCausality GyreMessages GyreExecutor NIOCore RealModule"),
         "GyreHistory": words("GyreBase BitCollections HeapModule"),
         "GyreAdmin": words("GyreBase GyreMessages NIOCore Foundation FoundationEssentials"),
-        "GyreWire": words("GyreBase GyreCausality GyreMembership GyreMessages NIOCore"),
+        "GyreWire": words("GyreAdmin GyreBase GyreCausality GyreMembership GyreMessages NIOCore"),
         "GyreLevelDB": words(
             "CLevelDB CLevelDBEnvironment GyreBase GyreCausality GyreStorage GyreSystem NIOCore NIOConcurrencyHelpers"
         )
@@ -51,7 +51,7 @@ enum Arrows {
             "GyreBase GyreCausality GyreBackupCut GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage GyreClient GyreExecutor GyreReports GyreAdmin GyreS3 GyreSystem NIOCore"
         ).union(platform),
         "GyreImportExport": words(
-            "GyreBase GyreCausality GyreClient GyreExecutor GyreRedis GyreReports GyreSystem NIOCore"
+            "CZlib GyreBase GyreCausality GyreClient GyreExecutor GyreMembership GyreRedis GyreReports GyreSystem NIOCore NIOPosix"
         )
         .union(platform),
         "GyreHTTP": words(
@@ -64,7 +64,7 @@ enum Arrows {
         ),
         "gyre": words(
             "GyreBase GyreCausality GyreMembership GyreMessages GyreServer GyreClient GyreReports GyreMetrics GyreHTTP GyreS3"
-                + " GyreTracing GyreImportExport GyreBackup GyreSecurity GyreTLS GyreAdmin GyreExecutor GyreRedis CProcess CYAML CZlib GyreSystem ArgumentParser Histogram ServiceLifecycle Logging CoreMetrics NIOCore NIOPosix"
+                + " GyreTracing GyreImportExport GyreBackup GyreSecurity GyreTLS GyreAdmin GyreExecutor GyreRedis CProcess CYAML GyreSystem ArgumentParser Histogram ServiceLifecycle Logging CoreMetrics NIOCore NIOPosix"
         ).union(platform),
     ]
 

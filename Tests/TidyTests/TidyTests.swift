@@ -31,7 +31,7 @@ import Testing
     @Test func theLibrariesInCHaveOneRoomEach() {
         for (library, room) in [
             ("CXXHash", "GyreBase"), ("CLevelDB", "GyreLevelDB"), ("CYAML", "gyre"), ("CLua", "GyreServer"),
-            ("CZlib", "gyre"), ("COpenAPI", "GyreHTTP"), ("CExpat", "GyreS3"),
+            ("CZlib", "GyreImportExport"), ("COpenAPI", "GyreHTTP"), ("CExpat", "GyreS3"),
         ] {
             #expect(Arrows.allowed.filter { $0.value.contains(library) }.map(\.key) == [room])
         }

@@ -1,3 +1,4 @@
+import GyreAdmin
 import GyreBase
 package import GyreMessages
 import NIOCore

@@ -1,3 +1,4 @@
+import GyreAdmin
 import GyreBase
 package import GyreMessages
 package import NIOCore

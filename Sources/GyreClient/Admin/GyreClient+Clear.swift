@@ -1,3 +1,4 @@
+import GyreAdmin
 import GyreBase
 import GyreCausality
 import GyreMembership

@@ -1,3 +1,4 @@
+import GyreAdmin
 package import GyreBase
 package import GyreMembership
 package import GyreMessages

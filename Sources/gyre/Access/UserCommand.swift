@@ -1,3 +1,4 @@
+import GyreAdmin
 import ArgumentParser
 import GyreClient
 import GyreMessages

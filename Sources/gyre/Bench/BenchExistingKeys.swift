@@ -1,3 +1,4 @@
+import GyreImportExport
 import ArgumentParser
 import GyreClient
 import GyreMembership

@@ -1,3 +1,4 @@
+import GyreImportExport
 import Glibc
 import GyreMembership
 import GyreReports

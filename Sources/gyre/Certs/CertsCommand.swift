@@ -1,3 +1,4 @@
+import GyreImportExport
 import ArgumentParser
 import GyreReports
 import GyreSecurity

@@ -1,3 +1,4 @@
+import GyreImportExport
 import ArgumentParser
 import GyreBackup
 import GyreClient
@@ -69,9 +70,5 @@ extension GyreError {
     }
 }
 
-/// An I/O error with a human-readable description.
-protocol InputOutputError: Error, CustomStringConvertible {}
-
-extension InputError: InputOutputError {}
 extension BackupError: InputOutputError {}
 extension FileError: InputOutputError {}

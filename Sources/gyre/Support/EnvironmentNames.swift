@@ -23,6 +23,9 @@ enum EnvironmentNames {
         return String(cString: value)
     }
 
+    /// The folder for large temporary files. /tmp is often backed by memory.
+    static var temporaryFolder: String { self.value(ofWhole: "TMPDIR") ?? "/var/tmp" }
+
     /// The path in `GYRE_<name>`, with `~` expanded.
     static func path(_ name: String) -> String? { self.value(name).map(HomePath.expanded) }
 

@@ -1,3 +1,4 @@
+import GyreImportExport
 import Glibc
 import GyreSystem
 
@@ -102,11 +103,4 @@ enum StandardStreams {
         }
         return true
     }
-}
-
-/// A failure to read input, with a human-readable description.
-struct InputError: Error, CustomStringConvertible {
-    let description: String
-
-    init(_ description: String) { self.description = description }
 }

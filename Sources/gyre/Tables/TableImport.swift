@@ -16,7 +16,8 @@ struct TableImport {
     private let cluster: RedisDatabases
 
     static func run(_ command: ImportCommand, _ style: TableStyle, _ client: GyreClient) async throws {
-        let (file, meter) = (try RDBFile.open(command.source), WorkMeter(isQuiet: command.cluster.json))
+        let file = try RDBFile.open(command.source, temporaryFolder: EnvironmentNames.temporaryFolder)
+        let meter = WorkMeter(isQuiet: command.cluster.json)
         defer { meter.end() }
         let work = Self(command: command, cluster: try await RedisDatabases(client))
         var (planned, tally) = (0, ImportTally())

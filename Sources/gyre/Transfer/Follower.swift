@@ -1,3 +1,4 @@
+import GyreImportExport
 import GyreRedis
 import Synchronization
 

@@ -1,3 +1,4 @@
+import GyreImportExport
 import GyreBase
 import GyreCausality
 import GyreClient

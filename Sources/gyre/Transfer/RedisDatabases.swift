@@ -1,3 +1,4 @@
+import GyreAdmin
 import ArgumentParser
 import FoundationEssentials
 import GyreBase

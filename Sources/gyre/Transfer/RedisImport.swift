@@ -1,3 +1,4 @@
+import GyreImportExport
 import ArgumentParser
 import GyreBackup
 import GyreClient
@@ -129,7 +130,7 @@ final class RedisImport {
         guard !self.command.uncompressedName.hasSuffix(".base.rdb") else {
             throw InputError("cannot read \(self.command.source): \(RDBError.appendOnly)")
         }
-        return try RDBFile.open(self.command.source)
+        return try RDBFile.open(self.command.source, temporaryFolder: EnvironmentNames.temporaryFolder)
     }
 
     /// Sets `pruneObjection` if the file may contain only one shard of a Redis Cluster.
@@ -185,7 +186,7 @@ final class RedisImport {
     }
 
     private func snapshot(from replica: Replica) async throws -> RDBFile {
-        let file = try RDBFile.temporary(for: "the snapshot")
+        let file = try RDBFile.temporary(for: "the snapshot", in: EnvironmentNames.temporaryFolder)
         // The connection is passed to the listener task below, and is not used here afterwards.
         nonisolated(unsafe) let connection = try await replica.attach { piece in
             try file.write(piece)

@@ -1,12 +1,12 @@
-import GyreRedis
-import NIOCore
+package import GyreRedis
+package import NIOCore
 import Synchronization
 
 /// Acts as a replica of a Redis server: it downloads a snapshot, and then tracks which keys change. Thread-safe.
-final class Replica: Sendable {
+package final class Replica: Sendable {
     /// The server did not provide a snapshot to this client.
-    struct Refusal: InputOutputError {
-        let description: String
+    package struct Refusal: InputOutputError {
+        package let description: String
     }
 
     private struct State {
@@ -27,14 +27,14 @@ final class Replica: Sendable {
     private let runID: Substring?
     private let state = Mutex(State())
 
-    init(of address: SourceAddress, runID: Substring?) {
+    package init(of address: SourceAddress, runID: Substring?) {
         self.address = address
         self.runID = runID
     }
 
     /// Connects and asks to resume replication from the last offset. If the server sends a snapshot instead, it is
     /// passed to `save`.
-    func attach(save: (ByteBuffer) throws -> Void) async throws -> SourceConnection {
+    package func attach(save: (ByteBuffer) throws -> Void) async throws -> SourceConnection {
         let connection = try await SourceConnection(self.address)
         guard try await connection.status().runID == self.runID else {
             throw InputError("\(self.address) \(SourceStatus.Discontinuity.restarted)")
@@ -98,7 +98,7 @@ final class Replica: Sendable {
     }
 
     /// Reads changes as they arrive, so that they do not accumulate in the server. Runs until its task is cancelled.
-    func listen(on first: SourceConnection) async {
+    package func listen(on first: SourceConnection) async {
         var connection: SourceConnection? = first
         do {
             while true {
@@ -139,11 +139,11 @@ final class Replica: Sendable {
     }
 
     /// Whether changes are being received.
-    var isAttached: Bool { self.state.withLock { $0.isAttached } }
+    package var isAttached: Bool { self.state.withLock { $0.isAttached } }
 
     /// Returns the keys that have changed since the last call. The result's offset is below `offset` if the stream lags
     /// or is interrupted.
-    func take(upTo offset: Int64) async throws -> ChangedKeys.Round {
+    package func take(upTo offset: Int64) async throws -> ChangedKeys.Round {
         let deadline = ContinuousClock.now + Self.deliveryTime
         while self.state.withLock({ $0.changes.offset < offset }), .now < deadline {
             try await Task.sleep(for: .milliseconds(5))
@@ -154,5 +154,5 @@ final class Replica: Sendable {
         }
     }
 
-    func acknowledge(_ round: ChangedKeys.Round) { self.state.withLock { $0.copied = round.offset } }
+    package func acknowledge(_ round: ChangedKeys.Round) { self.state.withLock { $0.copied = round.offset } }
 }

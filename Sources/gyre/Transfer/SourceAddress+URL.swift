@@ -1,26 +1,12 @@
 import ArgumentParser
 import GyreClient
+import GyreImportExport
 import GyreMembership
 import GyreRedis
 import NIOCore
 
-/// A Redis server, parsed from a URL. The description omits the password.
-struct SourceAddress: Sendable, CustomStringConvertible {
-    let address: PeerAddress
-    /// The database to read, or nil for all databases.
-    private(set) var database: Int?
-    /// The arguments of `AUTH`, if any.
-    private(set) var login: [ByteBuffer] = []
-    private(set) var encryption: ConnectionEncryption?
-
-    var description: String { self.address.description }
-
-    init(_ address: PeerAddress, options: ClientOptions) {
-        self.address = address
-        self.login = options.login.map { [ByteBuffer(string: $0.user), ByteBuffer(string: $0.secret)] } ?? []
-        self.encryption = options.makeEncryption()
-    }
-
+extension SourceAddress {
+    /// Parses the URL that the command line gives.
     init(_ url: String, tls: TLSOptions) throws {
         let wrong = CommandFailure(
             .usage,
@@ -40,10 +26,10 @@ struct SourceAddress: Sendable, CustomStringConvertible {
         if words.count == 1, let password = EnvironmentNames.value(ofWhole: "REDISCLI_AUTH") {
             words.append(ByteBuffer(string: password))
         }
-        self.login = Array(words.drop { $0.readableBytes == 0 })
         let (host, path) = (rest.prefix { $0 != "/" }, rest.drop { $0 != "/" }.dropFirst())
         guard !host.contains("?"), let address = PeerAddress(typed: String(host), port: 6_379) else { throw wrong }
-        self.address = address
+        self.init(address)
+        self.login = Array(words.drop { $0.readableBytes == 0 })
         if !path.isEmpty {
             guard let database = Int(path) else { throw wrong }
             guard (0..<Database.count).contains(database) else {

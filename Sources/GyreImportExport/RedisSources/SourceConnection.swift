@@ -1,20 +1,20 @@
 import Glibc
 import GyreClient
 import GyreMembership
-import GyreRedis
-import NIOCore
+package import GyreRedis
+package import NIOCore
 import NIOPosix
 
 /// One connection to a Redis server. It reads only on demand, so unconsumed data stays buffered in the server. Not
 /// thread-safe.
-final class SourceConnection {
-    let channel: any Channel
+package final class SourceConnection {
+    package let channel: any Channel
     private let receiver: NIOLoopBound<Receiver>
     private let source: SourceAddress
     private var parser = ReplyParser()
 
     /// Connects and logs in.
-    init(_ source: SourceAddress) async throws {
+    package init(_ source: SourceAddress) async throws {
         self.source = source
         do {
             self.channel = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
@@ -51,9 +51,9 @@ final class SourceConnection {
     deinit { self.channel.close(promise: nil) }
 
     /// Splits a command line at spaces. The arguments must not contain spaces.
-    static func words(_ line: String) -> [ByteBuffer] { line.split(separator: " ").map { ByteBuffer(substring: $0) } }
+    package static func words(_ line: String) -> [ByteBuffer] { line.split(separator: " ").map { ByteBuffer(substring: $0) } }
 
-    static func encoded(_ commands: [[ByteBuffer]]) -> ByteBuffer {
+    package static func encoded(_ commands: [[ByteBuffer]]) -> ByteBuffer {
         var bytes = ByteBuffer()
         for command in commands {
             bytes.writeString("*\(command.count)\r\n")
@@ -67,7 +67,7 @@ final class SourceConnection {
     }
 
     /// Sends a pipeline and returns its replies, including error replies.
-    func exchange(_ commands: [[ByteBuffer]]) async throws -> [Reply] {
+    package func exchange(_ commands: [[ByteBuffer]]) async throws -> [Reply] {
         self.channel.writeAndFlush(Self.encoded(commands), promise: nil)
         var replies: [Reply] = []
         for _ in commands { replies.append(try await self.parse { try $0.next() }) }
@@ -75,35 +75,35 @@ final class SourceConnection {
     }
 
     /// Sends one command, and throws if the reply is a temporary error.
-    func ask(_ line: String) async throws -> Reply {
+    package func ask(_ line: String) async throws -> Reply {
         let reply = try await self.exchange([Self.words(line)])[0]
         try SourceUnavailable.check(reply, from: self.source)
         return reply
     }
 
     /// Returns the server's status from `INFO`.
-    func status() async throws -> SourceStatus {
+    package func status() async throws -> SourceStatus {
         SourceStatus(info: try self.text(of: try await self.ask("INFO"), to: "INFO"))
     }
 
     /// Returns the text of a reply that must be a bulk string.
-    func text(of reply: Reply, to command: String) throws -> String {
+    package func text(of reply: Reply, to command: String) throws -> String {
         try SourceUnavailable.check(reply, from: self.source)
         guard case .bulk(let text) = reply else { throw Self.refusal(of: command, reply, by: self.source) }
         return String(buffer: text)
     }
 
-    static func refusal(of command: String, _ reply: Reply, by source: SourceAddress) -> InputError {
+    package static func refusal(of command: String, _ reply: Reply, by source: SourceAddress) -> InputError {
         guard case .error(let text) = reply else {
             return InputError("\(source) sent an unexpected reply to \(command)")
         }
         return InputError("\(source) rejected \(command): \(text.prefix(200))")
     }
 
-    func line() async throws -> String { String(buffer: try await self.parse { try $0.line() }) }
+    package func line() async throws -> String { String(buffer: try await self.parse { try $0.line() }) }
 
     /// Reads at least one raw byte, and at most `count`.
-    func bytes(atMost count: Int = .max) async throws -> ByteBuffer {
+    package func bytes(atMost count: Int = .max) async throws -> ByteBuffer {
         try await self.parse { $0.rest.readSlice(length: min(count, max(1, $0.rest.readableBytes))) }
     }
 

@@ -1,10 +1,10 @@
 import Glibc
-import GyreRedis
+package import GyreRedis
 import GyreSystem
-import NIOCore
+package import NIOCore
 
 /// Where the keys of an import come from.
-protocol KeySource {
+package protocol KeySource {
     /// Passes all keys to `body` in batches of bounded size, and returns the function libraries. A key may appear
     /// twice.
     @discardableResult
@@ -12,12 +12,12 @@ protocol KeySource {
 }
 
 /// The maximum size of one batch of an import. The last value of a batch may exceed the byte limit.
-enum BatchLimit {
-    static let (keys, bytes) = (512, 4 << 20)
+package enum BatchLimit {
+    package static let (keys, bytes) = (512, 4 << 20)
 }
 
 /// An open RDB file. Its contents stay the same even if a server saves a new file under the same name. Not thread-safe.
-final class RDBFile: KeySource {
+package final class RDBFile: KeySource {
     private static let pieceBytes = 256 << 10
     private static let libraryBytesMax = 64 << 20
 
@@ -26,13 +26,13 @@ final class RDBFile: KeySource {
     /// Paces the writing of data to disk; nil unless the file will be synced.
     private var pace: SyncPace?
     /// How many bytes were written.
-    private(set) var length = 0
+    package private(set) var length = 0
     /// Whether the file may contain long lists. False with `--follow`, because changed keys are then read with `DUMP`.
-    var takesLongLists = true
+    package var takesLongLists = true
     /// The databases in which the cluster allows large collections (strict databases have higher size limits).
-    var largeDatabases: Set<Int> = []
+    package var largeDatabases: Set<Int> = []
     /// Information about the file's origin, from the last complete `read`.
-    private(set) var origin = RDBOrigin()
+    package private(set) var origin = RDBOrigin()
 
     private init(_ descriptor: Int32, name: String) throws(InputError) {
         guard descriptor >= 0 else { throw Self.failure("open", name) }
@@ -40,31 +40,29 @@ final class RDBFile: KeySource {
     }
 
     /// Opens `file` for writing. The caller must commit `file` afterwards.
-    convenience init(writingTo file: AtomicFile, name: String) throws(InputError) {
+    package convenience init(writingTo file: AtomicFile, name: String) throws(InputError) {
         try self.init(fcntl(file.descriptor, F_DUPFD_CLOEXEC, 0), name: name)
         self.pace = SyncPace()
     }
 
     deinit { close(self.descriptor) }
 
-    static func failure(_ verb: String, _ name: String) -> InputError {
+    package static func failure(_ verb: String, _ name: String) -> InputError {
         InputError("cannot \(verb) \(name): \(String(cString: strerror(errno)))")
     }
 
     /// Opens a file for an import. A pipe is first copied to a temporary file, because an import reads its input
     /// several times.
-    static func open(_ path: String) throws -> RDBFile {
+    package static func open(_ path: String, temporaryFolder: String) throws -> RDBFile {
         let file = try RDBFile(path == "-" ? dup(STDIN_FILENO) : Glibc.open(path, O_RDONLY | O_CLOEXEC), name: path)
         guard lseek(file.descriptor, 0, SEEK_CUR) < 0 else { return file }
-        let copy = try Self.temporary(for: "the input")
+        let copy = try Self.temporary(for: "the input", in: temporaryFolder)
         while case let piece = try file.piece(at: nil), piece.readableBytes > 0 { try copy.write(piece) }
         return copy
     }
 
     /// Creates an unlinked temporary file, which disappears when the process ends.
-    static func temporary(for what: String) throws -> RDBFile {
-        // /tmp is often backed by memory.
-        let folder = EnvironmentNames.value(ofWhole: "TMPDIR") ?? "/var/tmp"
+    package static func temporary(for what: String, in folder: String) throws -> RDBFile {
         let path = "\(folder)/gyre.\(UInt32.random(in: 0 ... .max)).part"
         let name = "the temporary copy of \(what) in \(folder) (TMPDIR)"
         let file = try RDBFile(Glibc.open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0o600), name: name)
@@ -74,7 +72,7 @@ final class RDBFile: KeySource {
 
     /// Reads the chunk at `offset`, or at the current position if `offset` is nil. The result is empty at the end of
     /// the file.
-    func piece(at offset: Int?) throws -> ByteBuffer {
+    package func piece(at offset: Int?) throws -> ByteBuffer {
         var piece = ByteBuffer()
         try piece.writeWithUnsafeMutableBytes(minimumWritableBytes: Self.pieceBytes) { room in
             let count =
@@ -87,7 +85,7 @@ final class RDBFile: KeySource {
     }
 
     /// Returns a function that reads the file from its start, piece by piece, and decompresses it if it is in gzip format.
-    func contents() throws -> () throws -> ByteBuffer {
+    package func contents() throws -> () throws -> ByteBuffer {
         var offset = 0
         let next: () throws -> ByteBuffer = {
             let piece = try self.piece(at: offset)
@@ -102,7 +100,7 @@ final class RDBFile: KeySource {
     }
 
     /// Appends, unless an offset is given.
-    func write(_ bytes: ByteBuffer, at offset: Int? = nil) throws {
+    package func write(_ bytes: ByteBuffer, at offset: Int? = nil) throws {
         var (rest, offset) = (bytes, offset ?? self.length)
         while rest.readableBytes > 0 {
             let step = min(rest.readableBytes, self.pace?.roomBytes ?? .max)
@@ -115,7 +113,7 @@ final class RDBFile: KeySource {
         self.length = max(self.length, offset)
     }
 
-    func read(_ body: ([SourceEntry]) async throws -> Void) async throws -> [ByteBuffer] {
+    package func read(_ body: ([SourceEntry]) async throws -> Void) async throws -> [ByteBuffer] {
         var (libraries, libraryBytes) = ([ByteBuffer](), 0)
         var (batch, bytes) = ([SourceEntry](), 0)
         do {

@@ -1,8 +1,8 @@
 import GyreRedis
 
 /// A Redis server cannot be read now, but a later attempt may succeed.
-struct SourceUnavailable: InputOutputError {
-    enum Cause {
+package struct SourceUnavailable: InputOutputError {
+    package enum Cause {
         case connectionLost
         case loading
         case temporary
@@ -15,16 +15,16 @@ struct SourceUnavailable: InputOutputError {
         "BUSY", "MASTERDOWN", "NOMASTERLINK", "CLUSTERDOWN", "TRYAGAIN", "MOVED", "ASK",
     ]
 
-    let cause: Cause
-    let description: String
+    package let cause: Cause
+    package let description: String
 
-    init(_ cause: Cause, _ description: String) {
+    package init(_ cause: Cause, _ description: String) {
         self.cause = cause
         self.description = description
     }
 
     /// Throws if the reply is a temporary error.
-    static func check(_ reply: Reply, from address: SourceAddress) throws(SourceUnavailable) {
+    package static func check(_ reply: Reply, from address: SourceAddress) throws(SourceUnavailable) {
         guard case .error(let text) = reply, let code = reply.code else { return }
         if code == "LOADING" { throw SourceUnavailable(.loading, "\(address) \(SourceStatus.Obstacle.loading)") }
         // Redis has no separate error code for its connection limit, so match the message text.

@@ -1,24 +1,24 @@
-import GyreRedis
-import NIOCore
+package import GyreRedis
+package import NIOCore
 
 /// Reads keys from a running Redis server with `SCAN` and `DUMP`, without modifying it. Not thread-safe.
 ///
 /// Every pipeline ends by requesting the server's status. The replies are used only if that status shows that the
 /// server's data is complete.
-final class SourceServer: KeySource {
+package final class SourceServer: KeySource {
     private static let retryPause = Duration.milliseconds(200)
 
-    let address: SourceAddress
+    package let address: SourceAddress
     /// Whether the server supports `PEXPIRETIME`, which was added in Redis 7.
-    private(set) var tellsExpiries = false
+    package private(set) var tellsExpiries = false
     /// How long the server may be unavailable; nil for no limit.
-    var timeout: () -> Duration?
+    package var timeout: () -> Duration?
     /// Called before each retry, with the reason.
-    var onWait: (SourceUnavailable) -> Void
+    package var onWait: (SourceUnavailable) -> Void
     /// The databases in which the cluster allows large collections (strict databases have higher size limits).
-    var largeDatabases: Set<Int> = []
+    package var largeDatabases: Set<Int> = []
     /// The number of function libraries that the server has refused to list.
-    private(set) var hiddenLibraryCount = 0
+    package private(set) var hiddenLibraryCount = 0
     /// Nil after the connection has failed.
     private var connection: SourceConnection?
     private var isClusterNode = false
@@ -26,7 +26,7 @@ final class SourceServer: KeySource {
     private var verified: SourceStatus?
 
     /// Waits until the server can be read. Fails immediately if the server does not accept the first connection.
-    init(_ address: SourceAddress, timeout: Duration, onWait: @escaping (SourceUnavailable) -> Void) async throws {
+    package init(_ address: SourceAddress, timeout: Duration, onWait: @escaping (SourceUnavailable) -> Void) async throws {
         self.address = address
         self.timeout = { timeout }
         self.onWait = onWait
@@ -40,13 +40,13 @@ final class SourceServer: KeySource {
         self.tellsExpiries = !["ERR", "NOPERM"].contains(reply.replies[0].code)
     }
 
-    var scope: SourceScope { SourceScope(database: self.address.database, shard: self.verified?.shard) }
+    package var scope: SourceScope { SourceScope(database: self.address.database, shard: self.verified?.shard) }
 
     /// Waits until the server is readable, and returns its status.
-    func status() async throws -> SourceStatus { try await self.retrying { try await self.exchange([]).status } }
+    package func status() async throws -> SourceStatus { try await self.retrying { try await self.exchange([]).status } }
 
     /// Like `status`, but also waits until the server is known to have all writes up to now.
-    func currentStatus() async throws -> SourceStatus {
+    package func currentStatus() async throws -> SourceStatus {
         let earlier = try await self.status()
         return try await self.retrying {
             let status = try await self.exchange([]).status
@@ -62,7 +62,7 @@ final class SourceServer: KeySource {
     }
 
     /// Runs `body`, and retries it while the server is unavailable.
-    func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
+    package func retrying<Value>(_ body: () async throws -> Value) async throws -> Value {
         var outageStart: ContinuousClock.Instant?
         while true {
             do {
@@ -156,7 +156,7 @@ final class SourceServer: KeySource {
 
     /// Throws if the key's hash slot belongs to another shard. The server is then receiving the key in a slot
     /// migration, which the status of a Redis replica does not show.
-    func checkOwnership(of key: SourceKey) throws {
+    package func checkOwnership(of key: SourceKey) throws {
         guard self.verified?.shard?.serves(key.key) == false else { return }
         throw InputError(
             "\(self.address) has the key \(key.text) but does not serve its hash slot; wait for "
@@ -164,7 +164,7 @@ final class SourceServer: KeySource {
         )
     }
 
-    func read(_ body: ([SourceEntry]) async throws -> Void) async throws -> [ByteBuffer] {
+    package func read(_ body: ([SourceEntry]) async throws -> Void) async throws -> [ByteBuffer] {
         let used = try await self.status().databases
         for database in self.address.database.map({ [$0] }) ?? used {
             var cursor = "0"
@@ -184,7 +184,7 @@ final class SourceServer: KeySource {
     }
 
     /// Returns the source code of the server's function libraries.
-    func libraries() async throws -> [ByteBuffer] {
+    package func libraries() async throws -> [ByteBuffer] {
         let replies = try await self.ask(["FUNCTION LIST WITHCODE", "INFO memory"].map(SourceConnection.words))
         guard case .array(let libraries) = replies[0] else {
             if case .bulk(let info) = replies[1] {
@@ -197,7 +197,7 @@ final class SourceServer: KeySource {
     }
 
     /// Reads the current values of these keys. Keys outside `scope` are skipped.
-    func read(_ keys: [SourceKey], _ body: ([SourceEntry]) async throws -> Void) async throws {
+    package func read(_ keys: [SourceKey], _ body: ([SourceEntry]) async throws -> Void) async throws {
         let usage = SourceConnection.words("MEMORY USAGE")
         let scope = self.scope
         for (database, all) in Dictionary(grouping: keys.filter { scope.contains($0) }, by: \.database) {
@@ -253,7 +253,7 @@ final class SourceServer: KeySource {
 
 extension Reply {
     /// The bulk strings among the elements of an array reply.
-    var strings: [ByteBuffer] {
+    package var strings: [ByteBuffer] {
         guard case .array(let all) = self else { return [] }
         return all.compactMap { if case .bulk(let bytes) = $0 { bytes } else { nil } }
     }
