@@ -51,7 +51,8 @@ func product(_ name: String, of package: String, for trait: String) -> Target.De
 }
 
 /// A module; `needs` are the arrows that leave it.
-func module(_ name: String, _ needs: [Target.Dependency], resources: [Resource] = [], archives: [String] = []) -> Target {
+func module(_ name: String, _ needs: [Target.Dependency], resources: [Resource] = [], archives: [String] = []) -> Target
+{
     .target(
         name: name, dependencies: needs, resources: resources, swiftSettings: settings,
         linkerSettings: archives.map { .linkedLibrary(":\($0)") })
@@ -181,8 +182,7 @@ let package = Package(
             "GyreClient",
             [
                 "GyreBase", "GyreCausality", "GyreRing", "GyreMembership", "GyreMessages", "GyreWire", "GyreSockets",
-                "GyreExecutor", "GyreAdmin",
-                "GyreSystem", nioCore, nioPosix, nioLocks, heap, logging, clientLifecycle,
+                "GyreExecutor", "GyreAdmin", nioCore, nioPosix, nioLocks, heap, logging, clientLifecycle,
                 .target(name: "GyreTLS", condition: .when(traits: ["TLS"])),
             ]
         ),
@@ -303,7 +303,8 @@ let package = Package(
         tests(
             "GyreWireTests",
             [
-                "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreRing", "GyreWire", "WireChecks", "GyreAdmin",
+                "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreRing", "GyreWire", "WireChecks",
+                "GyreAdmin",
                 nioCore,
             ]
         ),

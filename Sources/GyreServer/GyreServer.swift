@@ -221,7 +221,10 @@ package final class GyreServer: Sendable {
     /// Answers a probe of `/readyz?replica`. Returns why the node does not count as a replica, or nil if it does.
     package func probeReplica() async -> String? {
         let shell = self.shell
-        do { return try await self.loop.submit { shell.value.map { $0.orchestration.probeReplica() } ?? "draining" }.get() } catch {
+        do {
+            return try await self.loop.submit { shell.value.map { $0.orchestration.probeReplica() } ?? "draining" }
+                .get()
+        } catch {
             return "draining"
         }
     }

@@ -37,7 +37,8 @@ extension NodeShell {
         switch request {
         case .relay(self.identity.node, let request): self.ask(request, timeout: timeout, then: then)
         case .inquire(let inquiry): QuestionTable.answer(inquiry, self, timeout: timeout, then: then)
-        case .bucketSet, .ring(.replicas), .strictRedis: StrictnessGuard(self).pass(request, timeout: timeout, then: then)
+        case .bucketSet, .ring(.replicas), .strictRedis:
+            StrictnessGuard(self).pass(request, timeout: timeout, then: then)
         case .status:
             self.calls.ask(.admin(request), timeout: timeout) { response in
                 guard case .status(let status) = response else { return then(response) }

@@ -10,8 +10,8 @@ import Testing
 @Suite struct ChangeProgressTests {
     /// Four nodes with 1,024 partitions and N = 3. The first three own 768 each; the other arguments but `keys` are about n4.
     private func status(
-        _ state: MemberState = .normal, slots: UInt64 = 768, answers: Bool = true, counters: [String: UInt64] = [:],
-        keys: UInt64 = 0
+        _ state: MemberState = .normal, slots: UInt64 = 768, answers: Bool = true, keys: UInt64 = 0,
+        ofLast change: NodeStatus.Change = { _ in }
     ) -> ClusterStatus {
         let members = (UInt64(1)...4).map { number in
             MemberView(
@@ -24,28 +24,31 @@ import Testing
             reports: members.prefix(answers ? 4 : 3).map { member in
                 NodeStatus(
                     me: member.record.node, cluster: "gyre", members: members, partitionCount: 1_024, replicas: 3,
-                    ringEpoch: 1, ringHash: 7, keys: keys * 3 / 4, diskBytes: keys * 130,
-                    counters: member.record.name == "n4" ? counters.map { .init(name: $0.key, value: $0.value) } : [])
+                    ringEpoch: 1, ringHash: 7, keys: keys * 3 / 4, diskBytes: keys * 130
+                ).changing { if member.record.name == "n4" { change(&$0) } }
             })
     }
 
     @Test(
         arguments: [
-            (.leaving, 768, true, [:], "the change has not started yet"),
-            (.removed, 768, false, [:], "the change has not started yet"),
-            (.joining, 0, true, [:], "the change has not started yet"),
-            (.leaving, 0, true, [NodeStatus.ringChanging: 1], "the ring is changing"),
-            (.leaving, 0, true, ["transfer_partitions_foreign": 9], "9 partitions to hand over"),
-            (.leaving, 0, false, [:], "waiting for a response from n4"),
-            (.leaving, 0, true, [:], "data handed over; waiting for the other nodes to drop n4 from their ring"),
-            (.normal, 768, true, [:], "no ring change is in progress"),
-        ] as [(MemberState, UInt64, Bool, [String: UInt64], String)])
+            (.leaving, 768, true, false, 0, "the change has not started yet"),
+            (.removed, 768, false, false, 0, "the change has not started yet"),
+            (.joining, 0, true, false, 0, "the change has not started yet"),
+            (.leaving, 0, true, true, 0, "the ring is changing"),
+            (.leaving, 0, true, false, 9, "9 partitions to hand over"),
+            (.leaving, 0, false, false, 0, "waiting for a response from n4"),
+            (.leaving, 0, true, false, 0, "data handed over; waiting for the other nodes to drop n4 from their ring"),
+            (.normal, 768, true, false, 0, "no ring change is in progress"),
+        ] as [(MemberState, UInt64, Bool, Bool, UInt64, String)])
     func handedOverIsSaidOnlyWhenItIs(
-        state: MemberState, slots: UInt64, answers: Bool, counters: [String: UInt64], line: String
+        state: MemberState, slots: UInt64, answers: Bool, isChanging: Bool, foreign: UInt64, line: String
     ) {
         let ring = RingReport(state: RingState(version: 1, base: [], next: nil), waitsFor: [])
-        #expect(
-            ChangeProgress(self.status(state, slots: slots, answers: answers, counters: counters), ring).line == line)
+        let status = self.status(state, slots: slots, answers: answers) {
+            $0.transfers.isRingChanging = isChanging
+            $0.transfers.partitionsForeign = foreign
+        }
+        #expect(ChangeProgress(status, ring).line == line)
     }
 
     /// The seconds were measured with four nodes on two processors.
@@ -59,12 +62,12 @@ import Testing
     }
 
     @Test func theEstimateFollowsThePaceOfTheNode() {
-        let status = self.status(counters: ["pace_keys_alone": 1_000], keys: 1_024_000)
+        let status = self.status(keys: 1_024_000) { $0.transfers.pace.keysAlone = 1_000 }
         #expect(ChangeEstimate(status, gained: [NodeID(rawValue: 4): 100], leaving: []).seconds == 101)
     }
 
     @Test func eachNodeHasARateOfItsOwn() {
-        let status = self.status(counters: ["pace_keys_shared": 2_000], keys: 1_024_000)
+        let status = self.status(keys: 1_024_000) { $0.transfers.pace.keysShared = 2_000 }
         let gained = [NodeID(rawValue: 1): 30, NodeID(rawValue: 4): 10]
         #expect(ChangeEstimate(status, gained: gained, leaving: []).seconds == 6)
     }

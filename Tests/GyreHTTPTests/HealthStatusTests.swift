@@ -9,7 +9,7 @@ import Testing
 @Suite struct HealthStatusTests {
     /// Five nodes with N = 3. The nodes in `counters` answer, and all agree on the `faults` and on who is `dead`.
     private func summary(
-        faults: [UInt64: HealthFault] = [:], dead: [UInt64] = [], counters: [UInt64: [String: UInt64]]
+        faults: [UInt64: HealthFault] = [:], dead: [UInt64] = [], answers: [UInt64: NodeStatus.Change]
     ) -> StatusSummary {
         let members = (UInt64(1)...5).map { number in
             var record = MemberRecord(
@@ -19,22 +19,24 @@ import Testing
             if dead.contains(number) { record.liveness = .dead }
             return MemberView(record: record, ownedSlots: 64)
         }
-        let reports = counters.sorted { $0.key < $1.key }.map { number, values in
+        let reports = answers.sorted { $0.key < $1.key }.map { number, change in
             NodeStatus(
                 me: NodeID(rawValue: number), cluster: "gyre", members: members, partitionCount: 64, replicas: 3,
-                ringEpoch: 1, ringHash: 7, keys: 9, diskBytes: 99,
-                counters: values.map { NodeStatus.Counter(name: $0.key, value: $0.value) })
+                ringEpoch: 1, ringHash: 7, keys: 9, diskBytes: 99
+            ).changing(change)
         }
         return StatusSummary(ClusterStatus(reports: reports))
     }
 
-    private func answers(_ nodes: ClosedRange<UInt64>, _ values: [String: UInt64] = [:]) -> [UInt64: [String: UInt64]] {
-        Dictionary(uniqueKeysWithValues: nodes.map { ($0, values) })
+    private func answers(_ nodes: ClosedRange<UInt64>, _ change: @escaping NodeStatus.Change = { _ in }) -> [UInt64:
+        NodeStatus.Change]
+    {
+        Dictionary(uniqueKeysWithValues: nodes.map { ($0, change) })
     }
 
     @Test(arguments: HealthFault.allCases, [false, true])
     func aDegradedNodeComesFirstWhetherOrNotItAnswers(fault: HealthFault, doesAnswer: Bool) {
-        let summary = self.summary(faults: [5: fault], dead: [1], counters: self.answers(2...(doesAnswer ? 5 : 4)))
+        let summary = self.summary(faults: [5: fault], dead: [1], answers: self.answers(2...(doesAnswer ? 5 : 4)))
         #expect(summary.problems.first == "n5 is degraded (\(fault.rawValue)): \(fault.symptom). \(fault.advice)")
         #expect(summary.problems.contains { $0.hasPrefix("n1 is down") })
         let isSilent = summary.problems.contains { $0.hasPrefix("n5 does not respond") }
@@ -44,20 +46,23 @@ import Testing
     }
 
     @Test func aFaultComesBeforeARecovery() {
-        let problems = self.summary(faults: [1: .recovering, 2: .slowDisk], counters: self.answers(1...5)).problems
+        let problems = self.summary(faults: [1: .recovering, 2: .slowDisk], answers: self.answers(1...5)).problems
         #expect(
             problems.map { $0.prefix { $0 != ":" } } == ["n2 is degraded (slow-disk)", "n1 is degraded (recovering)"])
     }
 
     @Test func theLastLabelOfANodeThatIsDownIsIgnored() {
-        let summary = self.summary(faults: [5: .stalledDisk], dead: [5], counters: self.answers(1...4))
+        let summary = self.summary(faults: [5: .stalledDisk], dead: [5], answers: self.answers(1...4))
         #expect(summary.problems.map { $0.prefix { $0 != ":" } } == ["n5 is down"])
     }
 
     @Test func figuresThatTheDiskDidNotGiveAreNotShownAsZero() {
-        var counters = self.answers(1...4, [NodeStatus.shedsClients: 0])
-        counters[5] = [NodeStatus.figuresMissing: 1, NodeStatus.shedsClients: 1]
-        let summary = self.summary(faults: [5: .stalledDisk], counters: counters)
+        var answers = self.answers(1...4)
+        answers[5] = {
+            $0.disk.hasFigures = false
+            $0.process.shedsClients = true
+        }
+        let summary = self.summary(faults: [5: .stalledDisk], answers: answers)
         #expect(summary.rows.map(\.keys) == [9, 9, 9, 9, nil])
         #expect(summary.rows.map(\.diskBytes) == [99, 99, 99, 99, nil])
         #expect(summary.json.line.contains(#""health_fault":null,"sheds_clients":false"#))
@@ -70,7 +75,7 @@ import Testing
     func aMissingQuorumIsNamed(needed: UInt64, fault: HealthFault?, available: Int?) {
         let summary = self.summary(
             faults: fault.map { [2: $0] } ?? [:], dead: [3, 4, 5],
-            counters: self.answers(1...2, [NodeStatus.quorumNodes: needed]))
+            answers: self.answers(1...2) { $0.quorums.nodesNeeded = Int(needed) })
         let expected = available.map { count in
             "too few nodes are available for a quorum (\(needed) required, \(count) available), "
                 + "so requests with the default quorums fail"
@@ -79,12 +84,12 @@ import Testing
     }
 
     @Test func strictKeysAreUnavailableIfNoNodeReachesTheirMajority() {
-        var counters = self.answers(1...3, [NodeStatus.partitionsWithoutMajority: 19])
+        var answers = self.answers(1...3) { $0.quorums.partitionsWithoutMajority = 19 }
         let text =
             "some keys of strict buckets are unavailable, because a majority of the owners cannot be reached in "
             + "19 of 64 partitions"
-        #expect(self.summary(dead: [4, 5], counters: counters).problems.contains(text))
-        counters[2] = [NodeStatus.partitionsWithoutMajority: 0]
-        #expect(!self.summary(dead: [4, 5], counters: counters).problems.contains { $0.hasPrefix("some keys") })
+        #expect(self.summary(dead: [4, 5], answers: answers).problems.contains(text))
+        answers[2] = { _ in }
+        #expect(!self.summary(dead: [4, 5], answers: answers).problems.contains { $0.hasPrefix("some keys") })
     }
 }

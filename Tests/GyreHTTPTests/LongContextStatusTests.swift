@@ -13,11 +13,8 @@ struct LongContextStatusTests {
             node: NodeID(rawValue: 2), name: "n1", address: PeerAddress(host: "10.0.0.1", port: 7_400), state: .normal)
         let report = NodeStatus(
             me: record.node, cluster: "gyre", members: [MemberView(record: record, ownedSlots: 64)],
-            partitionCount: 64, replicas: 1, ringEpoch: 1, ringHash: 7, keys: 1, diskBytes: 0,
-            counters: [
-                NodeStatus.Counter(name: NodeStatus.longContextEntries, value: 600),
-                NodeStatus.Counter(name: NodeStatus.longContextToken, value: 7),
-            ])
+            partitionCount: 64, replicas: 1, ringEpoch: 1, ringHash: 7, keys: 1, diskBytes: 0
+        ).changing { $0.longContext = NodeStatus.LongContext(entries: 600, token: Token(rawValue: 7)) }
         let problems = StatusSummary(ClusterStatus(reports: [report])).problems
         #expect(
             problems.contains {

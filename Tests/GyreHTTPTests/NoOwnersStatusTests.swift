@@ -16,7 +16,7 @@ struct NoOwnersStatusTests {
         }
         let report = NodeStatus(
             me: record.node, cluster: "gyre", members: [MemberView(record: record, ownedSlots: 0)],
-            partitionCount: 64, replicas: 1, ringEpoch: 0, ringHash: 7, keys: 0, diskBytes: 0, counters: [])
+            partitionCount: 64, replicas: 1, ringEpoch: 0, ringHash: 7, keys: 0, diskBytes: 0)
         let problem = try #require(StatusSummary(ClusterStatus(reports: [report])).problems.last)
         #expect(problem.hasPrefix("no node owns any partitions"))
         #expect(problem.contains("empty data directories") == hasLostStore)

@@ -24,15 +24,17 @@ import Testing
                 if dead.contains(number) { record.liveness = .dead }
                 return MemberView(record: record, ownedSlots: 64)
             }
-            let waits = awaited.map { node in
-                [
-                    "\(NodeStatus.transactionWaits)ab_\(NodeID(rawValue: node))", "storage_tombstones",
-                    "\(NodeStatus.deadMilliseconds)\(NodeID(rawValue: node))",
-                ].map { NodeStatus.Counter(name: $0, value: 5_000) }
-            }
             return NodeStatus(
                 me: NodeID(rawValue: me), cluster: "gyre", members: members, partitionCount: 64, replicas: 1,
-                ringEpoch: 1, ringHash: 7, keys: 0, diskBytes: 0, counters: waits ?? [])
+                ringEpoch: 1, ringHash: 7, keys: 0, diskBytes: 0
+            ).changing { status in
+                guard let node = awaited.map(NodeID.init(rawValue:)) else { return }
+                status.transactions.waits = [
+                    NodeStatus.TransactionWait(transaction: 0xAB, node: node, milliseconds: 5_000)
+                ]
+                status.disk.tombstones = 5_000
+                status.peers.deadMilliseconds[node] = 5_000
+            }
         }
         var links: [NodeID: [LinkFault]] = [:]
         if let kind {

@@ -7,12 +7,12 @@ import Testing
 
 /// What an operator reads when the question whom a change waits for stays without an answer.
 @Suite struct StatusSummaryTests {
-    private static func status(ringChanging: UInt64) -> ClusterStatus {
+    private static func status(ringChanging: Bool) -> ClusterStatus {
         ClusterStatus(reports: [
             NodeStatus(
                 me: NodeID(rawValue: 1), cluster: "gyre", members: [], partitionCount: 64, replicas: 0, ringEpoch: 1,
-                ringHash: 7, keys: 0, diskBytes: 0,
-                counters: [NodeStatus.Counter(name: NodeStatus.ringChanging, value: ringChanging)])
+                ringHash: 7, keys: 0, diskBytes: 0
+            ).changing { $0.transfers.isRingChanging = ringChanging }
         ])
     }
 
@@ -33,7 +33,7 @@ import Testing
             let reports = (1...2).map { number in
                 NodeStatus(
                     me: NodeID(rawValue: UInt64(number)), cluster: "gyre", members: members, partitionCount: 64,
-                    replicas: 0, ringEpoch: 0, ringHash: 7, keys: 0, diskBytes: 0, counters: [])
+                    replicas: 0, ringEpoch: 0, ringHash: 7, keys: 0, diskBytes: 0)
             }
             return StatusSummary(ClusterStatus(reports: reports)).problems.filter { $0.contains("formed") }
         }
@@ -42,35 +42,30 @@ import Testing
         #expect(problems(.removed) == [words + ". Start n4, or run 'gyre remove' for nodes that are permanently lost"])
     }
 
-    @Test(
-        arguments: [
-            (NodeStatus.clockDispute, 7_200_000, "n1 refuses requests that depend on the time"),
-            (NodeStatus.missedPartitions + NodeID(rawValue: 1).description, 12, "n1 is catching up"),
-        ] as [(String, UInt64, String)])
-    func disputedClocksAndMissedWritesAreNotHealthy(counter: String, value: UInt64, beginning: String) {
+    /// The problems of a cluster with one node.
+    private func problems(_ change: (inout NodeStatus) -> Void) -> [String] {
         let record = MemberRecord(
             node: NodeID(rawValue: 1), name: "n1", address: PeerAddress(host: "10.0.0.1", port: 7_400), state: .normal)
         let report = NodeStatus(
             me: record.node, cluster: "gyre", members: [MemberView(record: record, ownedSlots: 64)],
-            partitionCount: 64, replicas: 1, ringEpoch: 1, ringHash: 7, keys: 0, diskBytes: 0,
-            counters: [NodeStatus.Counter(name: counter, value: value)])
-        #expect(StatusSummary(ClusterStatus(reports: [report])).problems.map { $0.hasPrefix(beginning) } == [true])
+            partitionCount: 64, replicas: 1, ringEpoch: 1, ringHash: 7, keys: 0, diskBytes: 0)
+        return StatusSummary(ClusterStatus(reports: [report.changing(change)])).problems
+    }
+
+    @Test func disputedClocksAndMissedWritesAreNotHealthy() {
+        let disputed = self.problems { $0.clock.disputeMilliseconds = 7_200_000 }
+        #expect(disputed.map { $0.hasPrefix("n1 refuses requests that depend on the time") } == [true])
+        let missed = self.problems { $0.peers.missedPartitions[$0.me] = 12 }
+        #expect(missed.map { $0.hasPrefix("n1 is catching up") } == [true])
     }
 
     @Test(
         arguments: [
-            (NodeStatus.clockBehind, 30_049, ["the clock of n1 is 30.0 s behind the other nodes"]),
-            (NodeStatus.clockAhead, 1_500, ["the clock of n1 is 1.5 s ahead of the other nodes"]),
-            (NodeStatus.clockAhead, 1_000, []),
-        ] as [(String, UInt64, [String])])
-    func aNodeWhoseClockIsWrongIsNamed(counter: String, milliseconds: UInt64, problems: [String]) {
-        let record = MemberRecord(
-            node: NodeID(rawValue: 1), name: "n1", address: PeerAddress(host: "10.0.0.1", port: 7_400), state: .normal)
-        let report = NodeStatus(
-            me: record.node, cluster: "gyre", members: [MemberView(record: record, ownedSlots: 64)],
-            partitionCount: 64, replicas: 1, ringEpoch: 1, ringHash: 7, keys: 0, diskBytes: 0,
-            counters: [NodeStatus.Counter(name: counter, value: milliseconds)])
-        let shown = StatusSummary(ClusterStatus(reports: [report])).problems
+            (-30_049, ["the clock of n1 is 30.0 s behind the other nodes"]),
+            (1_500, ["the clock of n1 is 1.5 s ahead of the other nodes"]), (1_000, []),
+        ] as [(Int64, [String])])
+    func aNodeWhoseClockIsWrongIsNamed(ahead: Int64, problems: [String]) {
+        let shown = self.problems { $0.clock.aheadMilliseconds = ahead }
         #expect(shown == problems.map { $0 + ": correct it, for example with 'chronyc makestep'" })
     }
 
@@ -82,22 +77,14 @@ import Testing
             (-1, -9, nil, "the certificate of n1 has expired"),
             (1_400, -9, 15_000, "the CA certificate of n1 expires in 10 days"),
             (-1, -9, 15_000, "the certificate of n1 has expired"),
-            (15_000, nil, nil, "the certificate of n1 expires in 10 days"), (21_000, nil, nil, nil),
-        ] as [(Int, Int?, Int?, String?)])
-    func aCertificateIsNamedWhenItsRenewalIsDue(end: Int, due: Int?, authority: Int?, problem: String?) {
-        let record = MemberRecord(
-            node: NodeID(rawValue: 1), name: "n1", address: PeerAddress(host: "10.0.0.1", port: 7_400), state: .normal)
-        let minutes: [String: Int?] = [
-            NodeStatus.clusterClock: 0, NodeStatus.certificateEnd: end, NodeStatus.certificateDue: due,
-            NodeStatus.authorityEnd: authority,
-        ]
-        let counters = minutes.compactMap { name, minutes in
-            minutes.map { NodeStatus.Counter(name: name, value: UInt64(30_000_000 + $0) * 60_000) }
+        ] as [(Int, Int, Int?, String?)])
+    func aCertificateIsNamedWhenItsRenewalIsDue(end: Int, due: Int, authority: Int?, problem: String?) {
+        func time(_ minutes: Int) -> WallTime { WallTime(milliseconds: UInt64(30_000_000 + minutes) * 60_000) }
+        let shown = self.problems { status in
+            status.clock.clusterTime = time(0)
+            status.security.certificate = NodeStatus.Certificate(
+                expires: time(end), renewalDue: time(due), authorityExpires: authority.map(time), failedRenewals: 0)
         }
-        let report = NodeStatus(
-            me: record.node, cluster: "gyre", members: [MemberView(record: record, ownedSlots: 64)],
-            partitionCount: 64, replicas: 1, ringEpoch: 1, ringHash: 7, keys: 0, diskBytes: 0, counters: counters)
-        let shown = StatusSummary(ClusterStatus(reports: [report])).problems
         #expect(shown.map { String($0.prefix { $0 != ":" }) } == (problem.map { [$0] } ?? []))
     }
 
@@ -112,14 +99,13 @@ import Testing
                 if number == 2 { record.liveness = liveness }
                 return MemberView(record: record, ownedSlots: 64)
             }
-            let away = NodeStatus.deadMilliseconds + NodeID(rawValue: 2).description
             let report = NodeStatus(
                 me: NodeID(rawValue: 1), cluster: "gyre", members: members, partitionCount: 64, replicas: 2,
-                ringEpoch: 1, ringHash: 7, keys: 0, diskBytes: 0,
-                counters: [
-                    NodeStatus.Counter(name: "storage_tombstones", value: tombstones),
-                    NodeStatus.Counter(name: away, value: 300_000),
-                ])
+                ringEpoch: 1, ringHash: 7, keys: 0, diskBytes: 0
+            ).changing {
+                $0.disk.tombstones = tombstones
+                $0.peers.deadMilliseconds[NodeID(rawValue: 2)] = 300_000
+            }
             return StatusSummary(ClusterStatus(reports: [report])).deletions
         }
         #expect(
@@ -178,12 +164,12 @@ import Testing
                 ownedSlots: 0))
         let report = NodeStatus(
             me: NodeID(rawValue: 1), cluster: "gyre", members: members, partitionCount: 64, replicas: 1, ringEpoch: 1,
-            ringHash: 7, keys: 0, diskBytes: 0, counters: [])
+            ringHash: 7, keys: 0, diskBytes: 0)
         #expect(StatusSummary(ClusterStatus(reports: [report])).versions == text)
     }
 
     @Test func aChangeIsToldOfWithoutIt() {
-        #expect(StatusSummary(Self.status(ringChanging: 1)).problems == ["the ring is changing"])
-        #expect(StatusSummary(Self.status(ringChanging: 0)).problems == [])
+        #expect(StatusSummary(Self.status(ringChanging: true)).problems == ["the ring is changing"])
+        #expect(StatusSummary(Self.status(ringChanging: false)).problems == [])
     }
 }

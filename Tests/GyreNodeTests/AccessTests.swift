@@ -200,7 +200,7 @@ private func isBadRequest(_ response: ClientResponse?, _ word: String) -> Bool {
         #expect(isBadRequest(try cluster.change(0, "ada", grant("write:a"), revoke("read:a")), "which includes"))
         #expect(try cluster.grants(1, "ada") == ["read:*"])
         let login = AdminRequest.login(try UserName("ada"), secret: ByteBuffer(string: "s"))
-        #expect(isBadRequest(cluster.ask(0, .admin(login)), "cannot be forwarded"))
+        #expect(isBadRequest(cluster.ask(0, .admin(login)), "must be sent directly"))
         cluster.deliver(0, .drain)
         #expect(try cluster.change(0, "ada", .disable) == .failed(.notMember))
     }

@@ -20,9 +20,9 @@ extension TestCluster {
         self.connect()
     }
 
-    fileprivate func counter(_ name: String, of index: Int) -> UInt64? {
+    fileprivate func longContext(of index: Int) -> NodeStatus.LongContext? {
         guard case .status(let report) = self.ask(index, .admin(.status)) else { return nil }
-        return report.counters.first { $0.name == name }?.value
+        return report.longContext
     }
 }
 
@@ -213,9 +213,8 @@ struct AuthorTests {
     func statusReportsAContextOf512Entries(entries: Int) throws {
         let key = try self.makeKey(in: "default", entries: entries)
         #expect(key.put("c", at: 1).isStored)
-        #expect(key.cluster.counter(NodeStatus.longContextEntries, of: 1) == (entries == 512 ? 512 : nil))
-        let token = key.cluster.counter(NodeStatus.longContextToken, of: 1)
-        #expect(token == (entries == 512 ? key.name.token.rawValue : nil))
+        let expected = NodeStatus.LongContext(entries: 512, token: key.name.token)
+        #expect(key.cluster.longContext(of: 1) == (entries == 512 ? expected : nil))
         let named = key.cluster.nodes[1].node.longContextKey
         #expect(named == (entries == 512 ? key.name : nil))
     }

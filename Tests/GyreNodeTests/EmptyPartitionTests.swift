@@ -8,7 +8,7 @@ import Testing
 
 extension PeerMessage {
     fileprivate var asksForKeyCounts: Bool {
-        if case .forward(_, _, .admin(.relay(_, .inquire))) = self { true } else { false }
+        if case .forward(_, _, .admin(.relay(_, .keyCounts))) = self { true } else { false }
     }
 
     fileprivate var keyCounts: KeyCounts? {

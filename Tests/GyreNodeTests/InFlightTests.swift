@@ -21,7 +21,7 @@ import Testing
         let admin: AdminRequest =
             switch request {
             case .explain: .explain(try cluster.name("k"))
-            case .feed: .inquire(Inquiry(topic: .changes, body: feed.fieldBytes))
+            case .feed: .changes(feed)
             }
         try #require(cluster.ask(0, .admin(admin)) == nil)
         return cluster

@@ -40,10 +40,9 @@ import Testing
     /// How many comparisons with the last node the other nodes report as outstanding.
     private func comparisonsLeft(_ cluster: TestCluster) -> UInt64 {
         let last = cluster.nodes.count - 1
-        let name = NodeStatus.missedPartitions + cluster.ids[last].description
         return (0..<last).reduce(0) { sum, node in
             guard case .status(let report) = cluster.ask(node, .admin(.status)) else { return sum }
-            return sum + (report.counters.first { $0.name == name }?.value ?? 0)
+            return sum + (report.peers.missedPartitions[cluster.ids[last]] ?? 0)
         }
     }
 

@@ -64,7 +64,7 @@ extension TestCluster {
 
     /// A node of the previous release publishes no setting.
     @Test(arguments: [("other", 1), ("writes", 2), ("writes-default", 2)])
-    func theWOfTheDeadNodeCounts(label: String, smallest: UInt64) throws {
+    func theWOfTheDeadNodeCounts(label: String, smallest: Int) throws {
         let cluster = try TestCluster(count: 5, replicas: 4, writes: 3)
         cluster.cutOff([3])
         var record = try #require(cluster.nodes[0].node.membership.record(of: cluster.ids[3]) as MemberRecord?)
@@ -76,7 +76,7 @@ extension TestCluster {
             Issue.record("the node sent no status")
             return
         }
-        #expect(report.counter(NodeStatus.smallestWrites) == smallest)
+        #expect(report.quorums.smallestWrites == smallest)
         #expect((cluster.refusal(ofRemoving: 3) == nil) == (smallest > 1))
     }
 

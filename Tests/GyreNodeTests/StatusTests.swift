@@ -18,17 +18,17 @@ import Testing
         _ = cluster.ask(1, try cluster.put("v", "k", seen: .overwrite))
         #expect(cluster.ask(0, .admin(.status)) == nil)
         cluster.advance(.seconds(7))
-        #expect(self.report(cluster.latestAnswer(0))?.hasDiskFigures == false)
+        #expect(self.report(cluster.latestAnswer(0))?.disk.hasFigures == false)
 
         let stalled = try #require(self.report(cluster.ask(0, .admin(.status))))
-        #expect(!stalled.hasDiskFigures)
+        #expect(!stalled.disk.hasFigures)
         #expect(stalled.members.first { $0.record.node == stalled.me }?.record.healthFault == .stalledDisk)
 
         cluster.nodes[0].diskStuck = false
         cluster.flush(0)
         #expect(cluster.nodes[0].answers.count == 2)
         let resumed = try #require(self.report(cluster.ask(0, .admin(.status))))
-        #expect(resumed.hasDiskFigures && resumed.keys == 1)
+        #expect(resumed.disk.hasFigures && resumed.keys == 1)
     }
 
     @Test(arguments: [1, 2]) func strictPartitionsWithoutAMajorityAreCounted(deadCount: Int) throws {
@@ -41,7 +41,7 @@ import Testing
             ring.owners(of: .init(index: index)).count { cluster.silent.contains($0) } >= 2
         }
         #expect((expected > 0) == (deadCount == 2))
-        let counters = try #require(self.report(cluster.ask(0, .admin(.status)))).counters
-        #expect(counters.first { $0.name == NodeStatus.partitionsWithoutMajority }?.value == UInt64(expected))
+        let status = try #require(self.report(cluster.ask(0, .admin(.status))))
+        #expect(status.quorums.partitionsWithoutMajority == expected)
     }
 }

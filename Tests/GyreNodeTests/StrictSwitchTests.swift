@@ -236,7 +236,7 @@ import Testing
 extension TestCluster {
     @discardableResult
     fileprivate func setStrictRedis(_ isOn: Bool) -> ClientResponse? {
-        self.ask(0, .admin(.inquire(Inquiry(topic: isOn ? .strictRedisOn : .strictRedisOff, body: ByteBuffer()))))
+        self.ask(0, .admin(.strictRedis(isOn: isOn)))
     }
 
     fileprivate func set(_ changes: [BucketChange], of bucket: String) throws {

@@ -37,7 +37,7 @@ struct UsageTests {
 
     /// What `DBSIZE` is told; nil unless the node can say it of all partitions.
     private func count(_ bucket: String = "b") throws -> Int? {
-        guard case .inquired(let body) = self.cluster.ask(0, .admin(KeyCounts.request(for: ByteBuffer(string: bucket))))
+        guard case .inquired(let body) = self.cluster.ask(0, .admin(.keyCounts(ByteBuffer(string: bucket))))
         else { return nil }
         let counts = try KeyCounts(encoded: body).counts
         return counts.contains(nil) ? nil : counts.reduce(0) { $0 + ($1?.keys ?? 0) }

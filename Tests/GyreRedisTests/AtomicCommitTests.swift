@@ -8,9 +8,8 @@ import Testing
 
 extension RedisCluster {
     /// The counters of a node's status.
-    fileprivate func counters(of node: Int) throws -> [String: UInt64] {
-        guard case .status(let report) = try self.ask(.admin(.status), at: node) else { return [:] }
-        return Dictionary(report.counters.map { ($0.name, $0.value) }) { first, _ in first }
+    fileprivate func status(of node: Int) throws -> NodeStatus? {
+        if case .status(let status) = try self.ask(.admin(.status), at: node) { status } else { nil }
     }
 
     fileprivate func ask(_ node: Int, _ commands: String...) throws -> String {
@@ -139,7 +138,7 @@ struct AtomicCommitTests {
         for client in clients { client.send(["MULTI", "INCR a", "INCR b", "EXEC"]) }
         try cluster.wait(.seconds(1))
         #expect(clients.map { numbers(in: $0.take()) } == (1...24).map { [$0, $0] })
-        #expect(try cluster.counters(of: 0)["transactions_committed"] == 1)
+        #expect(try cluster.status(of: 0)?.counters["transactions_committed"] == 1)
         for index in 0..<4 {
             clients[index].send(["MULTI", "INCR a", index == 2 ? "SETRANGE b 40000000 x" : "INCR b", "EXEC"])
         }
@@ -186,14 +185,12 @@ struct AtomicCommitTests {
         for node in 0..<3 { try cluster.kill(node) }
         try cluster.start(0)
         try cluster.wait(.seconds(3))
-        let counters = try cluster.counters(of: 0)
-        #expect(
-            counters[NodeStatus.transactionsOpen] == 1
-                && counters.keys.count { $0.hasPrefix(NodeStatus.transactionWaits) } == 2)
+        let transactions = try #require(try cluster.status(of: 0)).transactions
+        #expect(transactions.open == 1 && transactions.waits.count == 2)
         #expect(try cluster.ask(.get(GetRequest(name: name("a"), reads: .one))) == .notFound(context: VersionVector()))
         try cluster.start(1)
         try converse("wait 3000\nMGET a b -> *2 $-1 $-1", in: cluster)
-        #expect(try cluster.counters(of: 0)[NodeStatus.transactionsOpen] == 0)
+        #expect(try cluster.status(of: 0)?.transactions.open == 0)
     }
 
     @Test(arguments: [3, 5])
@@ -222,6 +219,6 @@ struct AtomicCommitTests {
         }
         #expect(try winners { "SET k\($0) v NX" } == (isSloppy ? [1, 2] : [1]))
         #expect(try winners { "MSETNX a\($0) v b\($0) v" }.max() == (isSloppy ? 2 : 1))
-        #expect((try cluster.counters(of: 0)["transactions_not_atomic"] != 0) == isSloppy)
+        #expect((try cluster.status(of: 0)?.counters["transactions_not_atomic"] != 0) == isSloppy)
     }
 }

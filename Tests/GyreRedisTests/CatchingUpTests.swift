@@ -31,7 +31,7 @@ struct CatchingUpTests {
 
     private func isCatchingUp(_ node: Int) throws -> Bool {
         guard case .status(let report) = try self.cluster.ask(.admin(.status), at: node) else { return false }
-        return report.shortfall == .catchingUp
+        return report.damage.shortfall == .catchingUp
     }
 
     @Test(arguments: [0, 3])

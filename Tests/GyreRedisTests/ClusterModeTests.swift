@@ -1,4 +1,5 @@
 import GyreBase
+import GyreMessages
 import GyreRedis
 import GyreSimulator
 import NIOCore
@@ -189,10 +190,10 @@ struct ClusterModeTests {
 
     @Test func offersKeepTheirBytes() throws {
         let cluster = try RedisCluster(nodes: 2)
-        let channel = ByteBuffer(string: "\0offers")
         cluster.beginSentinel(0, clusterSupport: .redirect)
         try cluster.wait(.seconds(4))
-        let sent = try #require(cluster.takePublished().last { $0.channel == channel }?.message)
+        let bodies = cluster.takeBodies(of: RedisMessage.offer)
+        let sent = ByteBuffer(bytes: try #require(bodies.last).bytes)
         #expect(sent.readableBytes == 30 && sent.readableBytesView.starts(with: [2, 81, 1, 0x68, 0x1B, 0x58]))
         let digest = (0..<512).reduce(0) { digest, _ in StableHash.xxh3(cluster.id(of: 0).rawValue, seed: digest) }
         #expect(sent.getInteger(at: sent.readerIndex + 22, as: UInt64.self) == digest)
@@ -201,7 +202,7 @@ struct ClusterModeTests {
         let whole: [UInt8] = [2, 81] + rest + [UInt8](repeating: 0, count: 8)
         let offers: [[UInt8]] = [[2, 17] + rest] + (6...whole.count).map { Array(whole.prefix($0)) }
         for bytes in offers {
-            cluster.receive(ByteBuffer(bytes: bytes), on: channel, at: 0)
+            cluster.receive(.offer(ByteBuffer(bytes: bytes)), at: 0)
             let nodes = try cluster.ask(cluster.connect(), ["CLUSTER NODES"])
             #expect(nodes.contains("h:7001@0 master - 0 0 258 connected ") == (bytes == whole))
         }

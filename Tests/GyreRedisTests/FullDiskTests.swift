@@ -21,9 +21,9 @@ struct FullDiskTests {
     private func counter(_ name: String, in cluster: RedisCluster, nodes: Int) throws -> UInt64 {
         try (0..<nodes).reduce(0) { sum, node in
             guard case .status(let report) = try cluster.ask(.admin(.status), at: node),
-                let counter = report.counters.first(where: { $0.name == name })
+                let counter = report.counters[name]
             else { throw CancellationError() }
-            return sum + counter.value
+            return sum + counter
         }
     }
 

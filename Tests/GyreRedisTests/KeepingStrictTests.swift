@@ -23,8 +23,8 @@ struct KeepingStrictTests {
         try cluster.wait(.seconds(1))
     }
 
-    private func turnStrictRedis(_ topic: Inquiry.Topic, in cluster: RedisCluster) throws {
-        _ = try cluster.ask(.admin(.inquire(Inquiry(topic: topic, body: ByteBuffer()))))
+    private func turnStrictRedis(on isOn: Bool, in cluster: RedisCluster) throws {
+        _ = try cluster.ask(.admin(.strictRedis(isOn: isOn)))
         try cluster.wait(.seconds(1))
     }
 
@@ -57,9 +57,9 @@ struct KeepingStrictTests {
     @Test func eachCauseOfAReadOnlyCollectionIsReported() throws {
         let cluster = try self.cluster(nodes: 4)
         try converse(self.fill(), in: cluster)
-        try self.turnStrictRedis(.strictRedisOff, in: cluster)
+        try self.turnStrictRedis(on: false, in: cluster)
         #expect(cluster.largeCollectionStates == [.strictRedisOff] && !cluster.isRedisStrict)
-        try self.turnStrictRedis(.strictRedisOn, in: cluster)
+        try self.turnStrictRedis(on: true, in: cluster)
         let causes: [(change: BucketChange, fix: BucketChange, state: LargeCollectionState)] = [
             (.sloppy(true), .sloppy(false), .sloppy),
             (.writes(.one), .writes(.quorum), .smallQuorum),

@@ -283,8 +283,8 @@ struct LimitTests {
         try cluster.ask(costly, ["PSUBSCRIBE \(pattern)"])
         try cluster.ask(plain, ["PSUBSCRIBE a*", "SUBSCRIBE next"])
         // The second message waits for another turn, behind the first.
-        cluster.receive(ByteBuffer(string: "one"), on: ByteBuffer(string: text), at: 0)
-        cluster.receive(ByteBuffer(string: "two"), on: ByteBuffer(string: "next"), at: 0)
+        cluster.receive(.published(channel: ByteBuffer(string: text), message: ByteBuffer(string: "one")), at: 0)
+        cluster.receive(.published(channel: ByteBuffer(string: "next"), message: ByteBuffer(string: "two")), at: 0)
         #expect(plain.take().hasSuffix("$3 one"))
         try converse("wait 10\nPUBSUB NUMPAT -> :1", in: cluster)
         #expect(plain.take() == "*3 $7 message $4 next $3 two")

@@ -1,14 +1,14 @@
 import GyreBase
 import GyreCausality
+import GyreMessages
 import GyreSimulator
 import NIOCore
 import Testing
 
 extension RedisCluster {
     /// What a node has sent on a channel since the last call. The messages of other nodes and channels are discarded.
-    func takeBytes(sentBy node: Int, on channel: String) -> [[UInt8]] {
-        self.takePublished().filter { $0.node == node && $0.channel == ByteBuffer(string: channel) }
-            .map { Array($0.message.readableBytesView) }
+    func takeBytes(sentBy node: Int, of kind: (ByteBuffer) -> RedisMessage) -> [[UInt8]] {
+        self.takeBodies(of: kind).filter { $0.node == node }.map(\.bytes)
     }
 
     fileprivate func idBytes(of node: Int) -> [UInt8] {
@@ -17,10 +17,8 @@ extension RedisCluster {
 }
 
 /// Nodes of different versions exchange these bytes, so they must never change.
-@Suite("The bytes on the channels between nodes")
+@Suite("The bytes of the messages between Redis layers")
 struct NodeChannelBytesTests {
-    private static let subscribers = "\0subscribers"
-    private static let waiters = "\0waiters"
     /// The digest of one subscriber each of the channel `a` and the pattern `b*`.
     private static let digest: [UInt8] = [110, 112, 93, 7, 228, 200, 190, 40]
     private static let channelCount: [UInt8] = [2, 1, 97]
@@ -31,16 +29,16 @@ struct NodeChannelBytesTests {
         [kind] + cluster.idBytes(of: node) + fields.joined()
     }
 
-    private func receive(_ bytes: [UInt8], on channel: String, in cluster: RedisCluster, at node: Int = 0) {
-        cluster.receive(ByteBuffer(bytes: bytes), on: ByteBuffer(string: channel), at: node)
+    private func receive(_ bytes: [UInt8], in cluster: RedisCluster) {
+        cluster.receive(.subscribers(ByteBuffer(bytes: bytes)), at: 0)
     }
 
     @Test func subscriberCountsAndDigests() throws {
         let cluster = try RedisCluster(nodes: 2)
-        func sent() -> [[UInt8]] { cluster.takeBytes(sentBy: 0, on: Self.subscribers) }
+        func sent() -> [[UInt8]] { cluster.takeBytes(sentBy: 0, of: RedisMessage.subscribers) }
         func own(_ kind: UInt8, _ fields: [UInt8]) -> [UInt8] { self.message(kind, from: 0, in: cluster, fields) }
         func receive(_ kind: UInt8, _ fields: [UInt8]) {
-            self.receive(self.message(kind, from: 1, in: cluster, fields), on: Self.subscribers, in: cluster)
+            self.receive(self.message(kind, from: 1, in: cluster, fields), in: cluster)
         }
         try cluster.ask(cluster.connect(), ["SUBSCRIBE a", "PSUBSCRIBE b*"])
         _ = sent()
@@ -61,7 +59,7 @@ struct NodeChannelBytesTests {
     /// An update has the sender's process number, a serial number, a digest, flags and counts.
     @Test func subscriberUpdatesOfFormat21() throws {
         let cluster = try RedisCluster(nodes: 2)
-        func sent() -> [[UInt8]] { cluster.takeBytes(sentBy: 0, on: Self.subscribers) }
+        func sent() -> [[UInt8]] { cluster.takeBytes(sentBy: 0, of: RedisMessage.subscribers) }
         let subscriber = cluster.connect()
         try cluster.ask(subscriber, ["SUBSCRIBE a"])
         _ = sent()
@@ -72,14 +70,14 @@ struct NodeChannelBytesTests {
 
         // The flag 1 replaces all earlier counts, and 2 asks for an acknowledgment.
         let other: [UInt8] = [1, 2, 3, 4, 5, 6, 7, 8]
-        self.receive(self.message(0, from: 1, in: cluster, [2, 1, 99]), on: Self.subscribers, in: cluster)
+        self.receive(self.message(0, from: 1, in: cluster, [2, 1, 99]), in: cluster)
         let counts = Self.channelCount + Self.patternCount
         let all = self.message(4, from: 1, in: cluster, other, [0xAC, 2], Self.digest, [3], counts)
         for length in 0..<all.count - counts.count {
-            self.receive(Array(all.prefix(length)), on: Self.subscribers, in: cluster)
+            self.receive(Array(all.prefix(length)), in: cluster)
         }
         #expect(sent().isEmpty)
-        self.receive(all, on: Self.subscribers, in: cluster)
+        self.receive(all, in: cluster)
         #expect(sent() == [self.message(5, from: 0, in: cluster, other, [0xAC, 2])])
         try converse("PUBSUB NUMSUB a c -> *4 $1 a :2 $1 c :0", in: cluster)
     }
@@ -89,13 +87,13 @@ struct NodeChannelBytesTests {
 
     @Test func anOwnerWakesNodesInFormat21() throws {
         let cluster = try RedisCluster(nodes: 3)
-        func sent() -> [[UInt8]] { cluster.takeBytes(sentBy: 0, on: Self.waiters) }
+        func sent() -> [[UInt8]] { cluster.takeBytes(sentBy: 0, of: RedisMessage.waiters) }
         func receive(_ kind: UInt8, _ fields: [UInt8], from sender: Int) {
             let bytes: [UInt8] = [kind] + Self.key + fields
             // A truncated message has no effect.
             for length in 0...bytes.count {
                 let message = ByteBuffer(bytes: bytes.prefix(length))
-                cluster.receive(message, on: ByteBuffer(string: Self.waiters), at: 0, from: sender)
+                cluster.receive(.waiters(message), at: 0, from: sender)
             }
         }
         // The report of a push is acknowledged unless its serial number is 0.
@@ -129,7 +127,7 @@ struct NodeChannelBytesTests {
         let cluster = try RedisCluster.large()
         let nodes = try cluster.nonOwners(of: "q")
         let client = try cluster.block("BLPOP q 0", at: nodes[0])
-        let registrations = cluster.takeBytes(sentBy: nodes[0], on: Self.waiters)
+        let registrations = cluster.takeBytes(sentBy: nodes[0], of: RedisMessage.waiters)
         #expect(registrations.count == 3 && Set(registrations).count == 1)
         var reader = ByteReader(ByteBuffer(bytes: try #require(registrations.first)))
         for byte in [1] + Self.key { #expect(try reader.readFixed(as: UInt8.self) == byte) }
@@ -144,6 +142,7 @@ struct NodeChannelBytesTests {
         #expect(try cluster.receive(on: client, within: .milliseconds(100)) == popped("job", from: "q"))
         // The owner has acknowledged the report, so it is not repeated.
         try cluster.pass(.milliseconds(200))
-        #expect(cluster.takeBytes(sentBy: nodes[1], on: Self.waiters) == [Array([[2], Self.key, [1]].joined())])
+        #expect(
+            cluster.takeBytes(sentBy: nodes[1], of: RedisMessage.waiters) == [Array([[2], Self.key, [1]].joined())])
     }
 }

@@ -53,10 +53,13 @@ struct PubSubTests {
 
     @Test func noClientSpeaksForANode() throws {
         let cluster = try RedisCluster(nodes: 3)
-        _ = cluster.takePublished()
-        try converse(
-            #"PUBLISH "\x00subscribers" "\x00AAAAAAAA\x0a\x01a" | PUBLISH "\x00scripts" x -> :0 :0"#, in: cluster)
-        #expect(cluster.takePublished().isEmpty)
+        let subscriber = cluster.connect(1)
+        try cluster.ask(subscriber, [#"SUBSCRIBE "\x00scripts""#])
+        _ = cluster.takeRedisMessages()
+        // The previous release has reserved this channel for flushing the scripts of other nodes.
+        try converse(#"PUBLISH "\x00scripts" x -> :1"# + "\nwait 100", in: cluster)
+        #expect(subscriber.take().hasSuffix("$1 x"))
+        #expect(!cluster.takeRedisMessages().contains { $0.message == .scriptsFlushed })
     }
 
     @Test(arguments: [
@@ -132,7 +135,7 @@ struct NotificationTests {
     @Test func noneIsSentWhileNobodyHasSubscribed() throws {
         let cluster = try RedisCluster(nodes: 3)
         try converse("CONFIG SET notify-keyspace-events KEA -> +OK\nSET k v | HSET h f v | DEL k h", in: cluster)
-        #expect(cluster.takePublished().allSatisfy { $0.channel == ByteBuffer(string: "\0subscribers") })
+        #expect(cluster.takeRedisMessages().allSatisfy { if case .subscribers = $0.message { true } else { false } })
     }
 
     @Test func classesThatAreNeverSentAreRefused() throws {

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreMessages
 import GyreSimulator
 import NIOCore
 import Testing
@@ -141,13 +142,13 @@ struct SentinelTests {
     }
 
     @Test func offersKeepTheirBytes() throws {
-        let (cluster, channel) = (try RedisCluster(nodes: 2), ByteBuffer(string: "\0offers"))
+        let cluster = try RedisCluster(nodes: 2)
         let bytes: [UInt8] = [2, 1, 1, 0x68, 0x1B, 0x58]
         cluster.beginSentinel(0)
         try cluster.wait(.seconds(4))
-        #expect(cluster.takePublished().last { $0.channel == channel }?.message == ByteBuffer(bytes: bytes))
+        #expect(cluster.takeBodies(of: RedisMessage.offer).last?.bytes == bytes)
         for count in 0...bytes.count {
-            cluster.receive(ByteBuffer(bytes: bytes.prefix(count)), on: channel, at: 0)
+            cluster.receive(.offer(ByteBuffer(bytes: bytes.prefix(count))), at: 0)
             let others = try cluster.ask(cluster.connect(), ["SENTINEL SENTINELS shop"])
             #expect(others.contains("$2 ip $1 h $4 port $4 7000") == (count == bytes.count))
         }

@@ -72,7 +72,7 @@ import Testing
         try await self.withUsers { test, owner, secret in
             let me = try await owner.gatherStatus().reports[0].me
             let shop = try self.client(test, "shop", secret)
-            let unknown = AdminRequest.inquire(Inquiry(topic: .init(rawValue: 200), body: ByteBuffer()))
+            let unknown = AdminRequest.inquire(Inquiry(topic: 200, body: ByteBuffer()))
             for request in [unknown, .cut(.view(1, .compare(partition: 0, .leaves(mask: 1)))), .repairCancel(id: 1)] {
                 let error = await #expect(throws: GyreError.self) { try await shop.call(.admin(.relay(me, request))) }
                 #expect(error?.isDenied == true)

@@ -69,6 +69,6 @@ struct BackupLeasesTests {
         answer.busyMilliseconds = 3
         let encoded = String(decoding: try encoder.encode(answer), as: UTF8.self)
         #expect(encoded == #"{"busyMilliseconds":3,"isLimitRefused":false}"#)
-        #expect([BackupNotice.topic, BackupsQuestion.topic, BackupExchange.topic].map(\.rawValue) == [28, 29, 30])
+        #expect([BackupNotice.topic, BackupsQuestion.topic, BackupExchange.topic] == [28, 29, 30])
     }
 }

@@ -62,7 +62,7 @@ struct BadInputTests {
         try await TestServer.with { test in
             let socket = try RawSocket(port: test.port)
             try socket.send(example.bytes)
-            guard case .helloReply(.refused(let reason)) = try socket.receive() else {
+            guard case .helloReply(.refused(let reason, _)) = try socket.receive() else {
                 Issue.record("no refusal")
                 return
             }
@@ -133,7 +133,7 @@ struct BadInputTests {
         limits.handshakeTimeout = .milliseconds(100)
         try await TestServer.with(limits: limits) { test in
             let socket = try RawSocket(port: test.port)
-            guard case .helloReply(.refused(let reason)) = try socket.receive() else {
+            guard case .helloReply(.refused(let reason, _)) = try socket.receive() else {
                 Issue.record("no refusal")
                 return
             }
@@ -189,7 +189,7 @@ struct BadInputTests {
         try await TestServer.with(limits: limits) { test in
             let sockets = try (0..<3).map { _ in try RawSocket(port: test.port) }
             for socket in sockets { _ = try socket.introduce() }
-            guard case .refused(let reason) = try RawSocket(port: test.port).introduce() else {
+            guard case .refused(let reason, _) = try RawSocket(port: test.port).introduce() else {
                 Issue.record("no refusal")
                 return
             }

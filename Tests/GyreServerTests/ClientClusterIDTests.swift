@@ -17,10 +17,11 @@ private func statusReport(
             node: NodeID(rawValue: member.node), name: "n\(member.node)", address: member.address, state: state)
         return MemberView(record: record, ownedSlots: 8)
     }
-    let counters = clusterID.map { [NodeStatus.Counter(name: "\(NodeStatus.clusterIDPrefix)\($0)", value: 1)] }
-    return NodeStatus(
+    var status = NodeStatus(
         me: NodeID(rawValue: node), cluster: "test", members: views, partitionCount: 8, replicas: 1, ringEpoch: 1,
-        ringHash: 1, keys: 0, diskBytes: 0, counters: counters ?? [])
+        ringHash: 1, keys: 0, diskBytes: 0)
+    status.clusterID = clusterID
+    return status
 }
 
 /// Nodes that acknowledge every write. The tests restart them at the same addresses as members of other clusters.

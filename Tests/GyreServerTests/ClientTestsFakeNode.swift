@@ -1,3 +1,4 @@
+import GyreAdmin
 import GyreBase
 import GyreCausality
 import GyreMembership
@@ -7,6 +8,8 @@ import GyreWire
 import NIOConcurrencyHelpers
 import NIOCore
 import NIOPosix
+
+@testable import GyreServer
 
 /// A node that says what a test tells it to, on a free port of the loopback.
 final class FakeNode: Sendable {
@@ -136,14 +139,21 @@ private final class FakeConnection: ChannelInboundHandler {
                 Welcome(protocolVersion: $0.version, cluster: "test", node: $0.node, clusterID: $0.clusterID)
             }
             try FrameEncoder.encode(HelloReply(welcome), into: &out)
-        case .request(let tag, _, let request):
+        case .request(let tag, _, let received):
+            // Scripts see a question as the request that a real server would pass to its node.
+            var question: (any NodeQuestion)?
+            if case .admin(.inquire(let inquiry)) = received {
+                question = QuestionTable.question(in: inquiry) as? any NodeQuestion
+            }
+            let request = question.map { .admin($0.nodeRequest) } ?? received
             let script = self.state.withLockedValue { state in
                 state.frameCount += 1
                 if request != .admin(.status) { state.requests.append(request) }
                 return state.script
             }
             switch script(request) {
-            case .response(let response): try FrameEncoder.encode(response, tag: tag, into: &out)
+            case .response(let response):
+                try FrameEncoder.encode(question?.encoded(response) ?? response, tag: tag, into: &out)
             case .silence: return
             case .hangUp where request == .admin(.status): return
             case .hangUp: return context.close(promise: nil)
@@ -151,6 +161,13 @@ private final class FakeConnection: ChannelInboundHandler {
         case .helloReply, .response, .peer, .batch: return context.close(promise: nil)
         }
         context.writeAndFlush(NIOAny(out), promise: nil)
+    }
+}
+
+extension NodeQuestion {
+    /// What a server sends for a response of its node.
+    fileprivate func encoded(_ response: ClientResponse) -> ClientResponse {
+        Self.answer(fromNode: response).map { Self.response(.success($0)) } ?? response
     }
 }
 
@@ -183,7 +200,7 @@ func report(of members: [(node: NodeID, address: PeerAddress)], replicas: UInt8 
     return .status(
         NodeStatus(
             me: members.first?.node ?? NodeID(rawValue: 1), cluster: "test", members: views, partitionCount: 8,
-            replicas: replicas, ringEpoch: 1, ringHash: 1, keys: 0, diskBytes: 0, counters: []
+            replicas: replicas, ringEpoch: 1, ringHash: 1, keys: 0, diskBytes: 0
         )
     )
 }

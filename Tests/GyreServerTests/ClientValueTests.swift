@@ -168,7 +168,8 @@ private func withNode(_ body: (GyreClient) async throws -> Void) async throws {
 
     @Test func errorsSpeakToProgramsAndToTheCommandLineInTheirOwnWords() {
         let failures: [Failure] = [
-            .unavailable(needed: 2, got: 1), .unknown(needed: 2, got: 1), .overloaded, .tooLarge(limit: 1), .timeout,
+            .unavailable(needed: 2, got: 1), .unknown(needed: 2, got: 1), .overloaded, .tooLarge(.valueBytes, 1),
+            .timeout,
             .notMember, .corrupt, .exists, .diskFull, .clocksDisagree, .longList, .missingSegment, .lockBusy, .conflict,
             .notAtomic,
         ]

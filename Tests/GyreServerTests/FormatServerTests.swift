@@ -38,11 +38,10 @@ struct FormatServerTests {
     @Test func aNodeThatHasAdoptedTheCurrentFormatRefusesOnlyPeersOfThePrevious() async throws {
         try await TestServer.with { test in
             try #require(try TestServer.format(of: test.directory) == 30)
-            guard case .refused(let reason) = try self.reply(to: Self.peer, version: 29, from: test) else {
+            guard case .refused(let reason, .settings) = try self.reply(to: Self.peer, version: 29, from: test) else {
                 Issue.record("no refusal")
                 return
             }
-            #expect(SettingsRefusal.isOne(reason), "\(reason)")
             #expect(reason.contains("uses format 30, but the connecting node supports only format 29"), "\(reason)")
             #expect(try self.reply(to: Self.peer, version: 30, from: test)?.accepted?.protocolVersion == 30)
             #expect(try self.reply(to: Self.client, version: 29, from: test)?.accepted?.protocolVersion == 29)

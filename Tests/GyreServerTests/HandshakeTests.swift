@@ -53,7 +53,7 @@ struct HandshakeTests {
         try await TestServer.with { test in
             let socket = try RawSocket(port: test.port)
             try socket.send(.hello(example.hello))
-            guard case .helloReply(.refused(let reason)) = try socket.receive() else {
+            guard case .helloReply(.refused(let reason, _)) = try socket.receive() else {
                 Issue.record("no refusal")
                 return
             }
@@ -117,7 +117,7 @@ struct HandshakeTests {
                         role: .peer(
                             node: test.server.node, address: PeerAddress(host: "127.0.0.1", port: 9),
                             partitionCount: 8, replicas: 1))))
-            guard case .helloReply(.refused(let reason)) = try socket.receive() else {
+            guard case .helloReply(.refused(let reason, _)) = try socket.receive() else {
                 Issue.record("no refusal")
                 return
             }

@@ -160,7 +160,7 @@ struct IdentityTests {
             }
             await twin.server.close()
             let report = try #require(try self.report(of: second))
-            #expect(report.counters.contains { $0.name == NodeStatus.identityInUse && $0.value == 1 })
+            #expect(report.process.isIdentityInUse)
             try await second.stop()
             try await first.stop()
             self.remove(copy, home)
@@ -174,31 +174,13 @@ struct IdentityTests {
         proxy.target = server.server.listen
         #expect(try await self.eventually { try server.counter("handshakes_refused") > 0 })
         // That it was itself is known once the refusal is read; from then on it is not dialled again.
-        #expect(try await self.eventually { try server.counter(NodeStatus.identityInUse) == 0 })
+        #expect(try await self.eventually { try !server.status().process.isIdentityInUse })
         let dials = proxy.connections
         try await Task.sleep(for: .milliseconds(1_500))
         #expect(proxy.connections == dials)
-        #expect(try server.counter(NodeStatus.identityInUse) == 0)
+        #expect(try !server.status().process.isIdentityInUse)
         try await server.stop()
         try await proxy.close()
-    }
-
-    @Test(
-        "the refusal of a twin can be read again, whatever the address",
-        arguments: ["127.0.0.1:7400", "[::1]:7400", "a.b.example:1", "[fe80::1%eth0]:65535"])
-    func refusalText(address: String) throws {
-        let twin = TwinRefusal(
-            startedAt: WallTime(milliseconds: 1_700_000_000_000), address: try #require(PeerAddress(parsing: address)),
-            process: .max)
-        #expect(TwinRefusal(reason: twin.reason) == twin)
-        let later = TwinRefusal(startedAt: WallTime(milliseconds: .max), address: twin.address, process: 0)
-        #expect(twin < later)
-        let texts = [
-            "", "[twin", "[twin 1 2 ]  x", "[twin 1 2 h:1 x", "[twin -1 2 h:1] x", "[twin 1 g h:1] x",
-            "twin 1 2 h:1] x",
-            "[twin 1 2 h:70000] x", "[twin 99999999999999999999 2 h:1] x",
-        ]
-        for text in texts { #expect(TwinRefusal(reason: text) == nil, "\(text)") }
     }
 
     /// Writes `value` as a sibling under some keys. By default, both nodes must store it.
@@ -305,7 +287,7 @@ struct IdentityTests {
 
     /// Waits until the node knows that it takes part, and a second more, in which it notes it.
     private func noted(_ server: TestServer) async throws {
-        let isPresent = try await self.eventually { try server.counter("present_since_milliseconds") > 0 }
+        let isPresent = try await self.eventually { try server.status().process.presentSince != nil }
         #expect(isPresent, "not present")
         try await Task.sleep(for: .milliseconds(1_100))
     }
@@ -353,7 +335,7 @@ struct IdentityTests {
         // Nobody can say for how long the cluster has been there: the first to come does not know whether it may take part.
         first = try await self.start("n1", a, port: ports[0], awayMax: longest)
         try await Task.sleep(for: .milliseconds(1_200))
-        #expect(try first.counter("present_since_milliseconds") == 0)
+        #expect(try first.status().process.presentSince == nil)
         second = try await self.start("n2", b, port: ports[1], awayMax: longest)
         try await self.noted(first)
         try await self.noted(second)
@@ -383,7 +365,7 @@ struct IdentityTests {
             #expect(text.contains("cluster 'gyre' kept running"), "\(text)")
         }
         await second.server.close()
-        #expect(try first.counter("present_since_milliseconds") > 0)
+        #expect(try first.status().process.presentSince != nil)
         try await first.stop()
         self.remove(b)
     }

@@ -37,7 +37,7 @@ struct LocalClientTests {
                 Issue.record("no status")
                 return
             }
-            #expect(report.counters.contains { $0.name == "connections" && $0.value == 0 })
+            #expect(report.process.connections == 0 && report.counters["connections_accepted"] == 0)
         }
     }
 

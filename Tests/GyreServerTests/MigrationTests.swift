@@ -19,7 +19,7 @@ struct MigrationTests {
         record.note(format: FormatVersion(rawValue: version), disk: FormatVersion(rawValue: diskFormat))
         let report = NodeStatus(
             me: seed.node, cluster: "gyre", members: [MemberView(record: record, ownedSlots: 8)], partitionCount: 8,
-            replicas: 1, ringEpoch: ringEpoch, ringHash: 1, keys: 0, diskBytes: 0, counters: [])
+            replicas: 1, ringEpoch: ringEpoch, ringHash: 1, keys: 0, diskBytes: 0)
         seed.follow { _ in .response(.status(report)) }
         return seed
     }

@@ -1,13 +1,19 @@
+import GyreAdmin
 import GyreMessages
 import TestServer
 
 extension TestServer {
-    /// A counter of the node, asked over a connection of its own: that it answers shows that it lives.
-    func counter(_ name: String) throws -> UInt64 {
+    /// The node's status, asked over a connection of its own: that it answers shows that it lives.
+    func status() throws -> NodeStatus {
         let socket = try RawSocket(port: self.port)
         _ = try socket.introduce()
-        guard case .status(let report) = try socket.ask(.admin(.status)) else { return 0 }
-        return report.counters.first { $0.name == name }?.value ?? 0
+        return try StatusQuestion.answer(in: socket.ask(StatusQuestion.clientRequest) ?? .failed(.timeout))
+    }
+
+    /// A counter of the node, or the number of its open `connections`.
+    func counter(_ name: String) throws -> UInt64 {
+        let status = try self.status()
+        return name == "connections" ? UInt64(status.process.connections) : status.counters[name] ?? 0
     }
 
     /// Waits up to half a minute for a counter to be `wanted`, and returns what it last was. Another look may find something else: the

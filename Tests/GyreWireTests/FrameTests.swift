@@ -256,7 +256,7 @@ func randomBytesNeverTrap(seed: UInt64) {
         var buffer = ByteBuffer()
         try FrameEncoder.encode(HelloReply.refused(reason: reason), into: &buffer)
         let conversation = Conversation(buffer, pieceBytes: .max, handshakeDone: false)
-        guard case .helloReply(.refused(let cut)) = conversation.frames.first else {
+        guard case .helloReply(.refused(let cut, _)) = conversation.frames.first else {
             Issue.record("no reply: \(conversation)")
             continue
         }

@@ -1,3 +1,4 @@
+import GyreAdmin
 import GyreBase
 import GyreCausality
 import GyreMessages
@@ -56,16 +57,21 @@ extension Golden {
     for (name, frame) in try Golden.frames() {
         guard case .request(_, _, let request) = frame else { continue }
         missing.remove(name)
-        #expect(needs[name] == text(request.accessNeed), "\(name)")
+        #expect(needs[name] == text(need(of: request)), "\(name)")
     }
     #expect(missing.isEmpty)
     // Their bytes are in RingFrameTests.
     let node = NodeID(rawValue: 1)
-    #expect(AdminRequest.ring(.report).accessNeed == .login)
+    #expect(RingRequest.report.use.need == .login)
     for request in [
         RingRequest.join(node), .leave(node, isForced: false), .remove(node, isForced: true),
         .takePlace(node, of: node),
-    ] { #expect(AdminRequest.ring(request).accessNeed == .everywhere(.admin)) }
+    ] { #expect(request.use.need == .everywhere(.admin)) }
+}
+
+private func need(of request: ClientRequest) -> AccessNeed {
+    guard case .admin(let admin) = request, let question = admin.equivalentQuestion else { return request.accessNeed }
+    return question.use.need
 }
 
 private func text(_ need: AccessNeed) -> String {
@@ -84,7 +90,7 @@ private func text(_ need: AccessNeed) -> String {
         let ada = try UserName("ada")
         let secret = StoredSecret.digest(ByteBuffer(repeating: 1, count: 32))
         func need(_ changes: UserChange..., isNew: Bool = false) -> AccessNeed {
-            AccessRequest.change(ada, changes, mustBeNew: isNew).accessNeed
+            AccessRequest.change(ada, changes, mustBeNew: isNew).use.need
         }
         #expect(need(.addSecret(secret)) == .own(ada) && need(.replaceSecrets(secret), .removeOldSecret) == .own(ada))
         #expect(need(.addSecret(secret), isNew: true) == .everywhere(.admin))

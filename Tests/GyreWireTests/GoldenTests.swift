@@ -40,8 +40,7 @@ enum Golden {
         let report = NodeStatus(
             me: Self.node, cluster: "c", members: [MemberView(record: Self.record, ownedSlots: 1_024)],
             partitionCount: 1_024, replicas: 3, ringEpoch: 7, ringHash: 8, keys: 9, diskBytes: 10,
-            hints: [NodeStatus.Backlog(target: Self.node, count: 300, bytes: 30_000, ageMilliseconds: 2_000)],
-            counters: [NodeStatus.Counter(name: "puts", value: 11)]
+            hints: [NodeStatus.Backlog(target: Self.node, count: 300, bytes: 30_000, ageMilliseconds: 2_000)]
         )
         let location = LocationReport(token: Token(rawValue: 12), partition: 13, owners: [Self.node])
         let welcome = HelloReply.welcome(protocolVersion: 1, cluster: "c", node: Self.node)
@@ -58,7 +57,8 @@ enum Golden {
         func peer(_ message: PeerMessage) -> Frame { .peer(message) }
         func gossip(_ message: MembershipMessage) -> Frame { .peer(.membership(message)) }
         let failures: [Failure] = [
-            .unavailable(needed: 2, got: 1), .unknown(needed: 2, got: 1), .overloaded, .tooLarge(limit: 100), .timeout,
+            .unavailable(needed: 2, got: 1), .unknown(needed: 2, got: 1), .overloaded, .tooLarge(.siblings, 100),
+            .timeout,
             .badRequest("why"), .notMember, .corrupt, .exists, .denied("why"),
         ]
         let handshakeAndClient: [(name: String, frame: Frame)] = [

@@ -6,7 +6,7 @@ import Testing
 @testable import GyreWire
 
 @Suite struct InquiryFrameTests {
-    private static let inquiry = AdminRequest.inquire(Inquiry(topic: .jobs, body: ByteBuffer(string: "{}")))
+    private static let inquiry = AdminRequest.inquire(Inquiry(topic: 5, body: ByteBuffer(string: "{}")))
     private static let node = NodeID(rawValue: 7)
     private static let relay: [UInt8] = [0x23, 0, 0, 0, 0, 0, 0, 0, 7]
 

@@ -65,7 +65,7 @@ struct LongFrameTests {
     }
 
     @Test func partsAboveTheLimitAreRefused() throws {
-        let message = PeerMessage.published(channel: ByteBuffer(string: "c"), message: self.record(16 << 20))
+        let message = PeerMessage.redis(.published(channel: ByteBuffer(string: "c"), message: self.record(16 << 20)))
         #expect(throws: WireError.self) { try FrameEncoder.parts(of: message) }
     }
 

@@ -235,13 +235,14 @@ struct RandomFrames {
             .unavailable(needed: needed % 254 + 1, got: got), .diskFull, .clocksDisagree, .longList, .missingSegment,
             .notAtomic, .unexpectedResponse, .readOnly(BucketHome("eu", isMoving: got % 2 == 0)),
             .unknown(needed: needed, got: got), .overloaded,
-            .tooLarge(limit: self.number()), .timeout, .badRequest(self.text(max: 100)), .notMember, .corrupt, .exists,
+            .tooLarge(self.pick(Limit.allCases), Int(self.number() >> 2)), .timeout, .badRequest(self.text(max: 100)),
+            .notMember, .corrupt, .exists,
             .denied(self.text(max: 100)),
         ])
     }
 
     mutating func status() -> NodeStatus {
-        NodeStatus(
+        var status = NodeStatus(
             me: self.node(), cluster: self.text(max: 30),
             members: (0..<self.random.below(4)).map { _ in
                 MemberView(record: self.member(), ownedSlots: self.number())
@@ -251,11 +252,10 @@ struct RandomFrames {
             hints: (0..<self.random.below(4)).map { _ in
                 NodeStatus.Backlog(
                     target: self.node(), count: self.number(), bytes: self.number(), ageMilliseconds: self.number())
-            },
-            counters: (0..<self.random.below(4)).map { _ in
-                NodeStatus.Counter(name: self.text(max: 20), value: self.number())
             }
         )
+        for _ in 0..<self.random.below(4) { status.counters[self.text(max: 20)] = self.number() }
+        return status
     }
 
     mutating func membership() -> MembershipMessage {

@@ -4,6 +4,7 @@ import GyreMessages
 import GyreWire
 import NIOCore
 import Testing
+import WireChecks
 
 /// The frames of nodes, clients and linked regions of the previous release, as `Tests/upgrade/record_frames.py` has
 /// recorded them.
@@ -29,13 +30,28 @@ struct RecordedFrameTests {
         return try #require(frame)
     }
 
-    @Test("are read, and are written with the same bytes")
+    private func encoded(_ frame: Frame) throws -> ByteBuffer {
+        var bytes = ByteBuffer()
+        try FrameEncoder.encode(frame, forPreviousRelease: true, into: &bytes)
+        return bytes
+    }
+
+    @Test("are read, and are written with the same bytes for the previous release")
     func areReadAndWritten() throws {
         #expect(self.recorded.count > 150)
         for bytes in self.recorded {
-            var again = ByteBuffer()
-            try FrameEncoder.encode(try self.decoded(bytes), into: &again)
-            #expect(again == bytes)
+            let frame = try self.decoded(bytes)
+            if case .batch(let messages) = frame, !messages.allSatisfy(\.needsNoTranslation) {
+                // A message that needs a translation is sent in a frame of its own, with the same payload.
+                for message in messages {
+                    let payload = try self.encoded(.peer(message)).readableBytesView.dropFirst(16)
+                    #expect(bytes.readableBytesView.contains(payload), "\(message)")
+                }
+                continue
+            }
+            let again = try self.encoded(frame)
+            // A status omits the counters that nothing reads, and many that are 0.
+            #expect(frame.hasCounterList ? try self.decoded(again) == frame : again == bytes, "\(frame)")
         }
     }
 

@@ -196,8 +196,6 @@ struct RegionFormatTests {
     }
 
     @Test func inquiriesHaveTheirBytes() throws {
-        let topics: [Inquiry.Topic] = [.regions, .changeRegions, .regionBarrier, .changes]
-        #expect(topics.map(\.rawValue) == [22, 23, 24, 25])
         try self.expect(RegionChange(region: "us", seeds: ["h:1"]), "027573 01 03683a31")
         try self.expect(FeedRequest(bucket: nil, prefix: ByteBuffer(), cursor: nil), "00 00 00")
         let page = FeedPage(

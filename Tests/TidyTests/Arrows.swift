@@ -33,7 +33,7 @@ enum Arrows {
                 + " GyreExecutor GyreRedis GyreLevelDB GyreMetrics GyreTracing GyreSecurity GyreSockets GyreTLS GyreAdmin CProcess CLua Tracing GyreSystem NIOCore NIOPosix NIOConcurrencyHelpers Logging CoreMetrics ServiceLifecycle"
         ).union(platform),
         "GyreClient": words(
-            "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreWire GyreExecutor GyreSockets GyreTLS GyreSystem NIOCore NIOPosix"
+            "GyreBase GyreCausality GyreRing GyreMembership GyreMessages GyreWire GyreExecutor GyreSockets GyreTLS NIOCore NIOPosix"
                 + " NIOConcurrencyHelpers GyreAdmin HeapModule Logging ServiceLifecycle"
         ).union(platform),
         "GyreSockets": words("NIOCore").union(platform),

@@ -13,6 +13,8 @@ struct BadSample: Sendable, CustomTestStringConvertible {
 /// Proof that each rule can fail, and that it leaves good code alone.
 @Suite struct RuleTests {
     static let bad: [BadSample] = [
+        BadSample(testDescription: "a counter by name", rule: Rules.untypedFacts, text: "if s.counters[\"a\"] == 1 {}"),
+        BadSample(testDescription: "an error's text", rule: Rules.untypedFacts, text: "if reason.hasPrefix(\"a\") {}"),
         BadSample(testDescription: "an arrow that is not drawn", rule: Rules.imports, text: "import GyreMembership"),
         BadSample(
             testDescription: "an arrow with access", rule: Rules.imports, text: "\npackage import NIOPosix", line: 2),

@@ -153,6 +153,22 @@ enum Rules {
         }
     }
 
+    /// Facts and causes have types. Only the translation for the previous release may read them from names or sentences.
+    static func untypedFacts(_ file: SourceFile) -> [Finding] {
+        guard file.path.hasPrefix("Sources/"), !file.path.contains("/Compatibility/") else { return [] }
+        // These modules read the errors of other programs.
+        let readsForeignErrors = ["GyreS3", "GyreLevelDB", "GyreTLS"].contains(file.module)
+        return self.findings(file) { line in
+            // The patterns are parsed anew each time, so the cheap look comes first.
+            if line.contains("counters"), line.contains(/\.counters(\[[^\]]*\](?! = )|\.(first|contains|filter)\b)/) {
+                return "looks up a counter by name; add a field to NodeStatus"
+            }
+            guard !readsForeignErrors, line.contains("reason") || line.contains("explanation") else { return nil }
+            let comparesText = line.contains(/(reason|explanation)(\.(contains|hasPrefix)\(| == ["A-Z])/)
+            return comparesText ? "compares the text of an error; give its cause a case" : nil
+        }
+    }
+
     static func functionLength(_ file: SourceFile) -> [Finding] {
         file.code.indices.compactMap { index in
             guard Declarations.startsFunction(file.code[index]) else { return nil }

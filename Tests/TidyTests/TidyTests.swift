@@ -78,6 +78,16 @@ import Testing
 
     @Test func fewFilesNameAFormat() { expectNone(Project.sources.flatMap(Rules.formatNames)) }
 
+    @Test func factsAndCausesAreTyped() { expectNone(Project.sources.flatMap(Rules.untypedFacts)) }
+
+    @Test func everyQuestionHasARowInTheTable() throws {
+        let table = try #require(Project.sources.first { $0.name == "QuestionTable.swift" }).code.joined()
+        let code = Project.sources.filter { $0.module == "GyreAdmin" }.flatMap(\.code)
+        let names = code.compactMap { $0.firstMatch(of: /(?:struct|enum|extension) (\w+): (?:Node)?Question\b/)?.1 }
+        #expect(names.count >= 30)
+        for name in names { #expect(table.contains("\(name).self"), "add a row for \(name) to QuestionTable.swift") }
+    }
+
     @Test func functionsAreShort() { expectNone(Project.sources.flatMap(Rules.functionLength)) }
 
     @Test func onlyWordsOfTheFieldAreUsed() {

@@ -6,7 +6,9 @@ import GyreRing
 extension ClusterStatus {
     /// What a member may lack, by its own report and by those of the nodes that have writes for it.
     package func shortfall(of node: NodeID) -> Shortfall {
-        let isOwed = self.reports.contains { $0.peers.backlogged.contains(node) || $0.peers.missedPartitions[node] != nil }
+        let isOwed = self.reports.contains {
+            $0.peers.backlogged.contains(node) || $0.peers.missedPartitions[node] != nil
+        }
         return (self.report(of: node)?.damage.shortfall ?? []).union(isOwed ? .catchingUp : [])
     }
 }

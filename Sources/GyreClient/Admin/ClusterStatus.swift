@@ -52,7 +52,7 @@ package struct ClusterStatus: Hashable, Sendable {
 extension ClusterStatus.Silence {
     init(_ failure: CallFailure, over connection: NodeConnection) {
         switch failure {
-        case .notSent(let reason), .lost(let reason): self.init(reason: reason, isRefusal: connection.wasRefused)
+        case .notSent(let reason, _), .lost(let reason): self.init(reason: reason, isRefusal: connection.wasRefused)
         case .loginRefused(let reason): self.init(reason: reason, isRefusal: true)
         case .timeout, .overloaded, .noTurn, .unencodable: self.init()
         }

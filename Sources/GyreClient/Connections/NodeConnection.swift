@@ -10,8 +10,9 @@ import NIOPosix
 
 /// Why a call on a connection did not receive a response.
 package enum CallFailure: Error, Equatable, Sendable {
-    /// The request was not sent, so it had no effect. The reason is human-readable.
-    case notSent(reason: String)
+    /// The request was not sent, so it had no effect. `isSilence` is true if the reason says only that no node has
+    /// answered, without naming a cause such as TLS.
+    case notSent(reason: String, isSilence: Bool = false)
     /// The connection ended between request and answer.
     case lost(reason: String)
     /// The deadline passed. The request may have been sent.
@@ -28,7 +29,7 @@ package enum CallFailure: Error, Equatable, Sendable {
     /// A phrase for the log.
     var reason: String {
         switch self {
-        case .notSent(let reason), .lost(let reason), .loginRefused(let reason): reason
+        case .notSent(let reason, _), .lost(let reason), .loginRefused(let reason): reason
         case .timeout, .noTurn: "a request timed out"
         case .overloaded: "too many requests are waiting"
         case .unencodable(let error): error.description
@@ -151,24 +152,26 @@ package final class NodeConnection {
                     .connect(host: address.host, port: Int(address.port))
             }
         connecting.assumeIsolated()
-            .whenFailure { error in self.end("cannot connect to \(address.place): \(ErrorText.text(of: error))") }
+            .whenFailure { error in
+                self.end("cannot connect to \(address.place): \(ErrorText.text(of: error))", isSilence: true)
+            }
         // Capture `self` strongly here and below. A single weak reference would make Swift use slower reference
         // counting for this object from then on.
         loop.assumeIsolated().scheduleTask(in: timeout) {
-            if self.state == .opening { self.end(self.handshakeTimeoutReason) }
+            if self.state == .opening { self.timeOutHandshake() }
             guard self.state == .loggingIn else { return }
             // Checking a password is slow by design, so the login may take as long as an operation.
             let rest = TimeAmount.nanoseconds((options.loginTimeout ?? options.timeout).span.nanoseconds) - timeout
             loop.assumeIsolated().scheduleTask(in: max(rest, .zero)) {
-                if self.state == .loggingIn { self.end(self.handshakeTimeoutReason) }
+                if self.state == .loggingIn { self.timeOutHandshake() }
             }
         }
     }
 
-    private var handshakeTimeoutReason: String {
+    private func timeOutHandshake() {
         let isSilent = self.channel != nil && self.lastReceived == .distantPast
-        if isSilent, self.isAddressUnconfirmed { return ErrorText.silentServer(at: self.address.place) }
-        return "\(self.address.place) did not complete the handshake in time"
+        if isSilent, self.isAddressUnconfirmed { return self.end(ErrorText.silentServer(at: self.address.place)) }
+        self.end("\(self.address.place) did not complete the handshake in time", isSilence: true)
     }
 
     /// Whether a new call must use `waitForLogin` first.
@@ -308,7 +311,8 @@ package final class NodeConnection {
     fileprivate func onWritable() { self.flush() }
 
     fileprivate func onEnd(_ reason: String) {
-        self.end(self.state == .opening ? "the handshake with \(self.address.place) failed: \(reason)" : reason)
+        guard self.state == .opening else { return self.end(reason) }
+        self.end("the handshake with \(self.address.place) failed: \(reason)", isSilence: true)
     }
 
     fileprivate func onError(_ error: any Error) {
@@ -323,7 +327,8 @@ package final class NodeConnection {
 
     private func onFrame(_ frame: Frame) {
         switch frame {
-        case .helloReply(.refused(let reason, _)): self.refuse("\(self.address.place) refused the connection: \(reason)")
+        case .helloReply(.refused(let reason, _)):
+            self.refuse("\(self.address.place) refused the connection: \(reason)")
         case .helloReply(let reply):
             guard let welcome = reply.accepted, welcome.region == nil else {
                 return self.end("\(self.address.place) sent a message that is not valid on a client connection")
@@ -389,8 +394,8 @@ package final class NodeConnection {
         self.flush()
     }
 
-    private func end(_ reason: String) {
-        self.end(self.state == .open ? .lost(reason: reason) : .notSent(reason: reason))
+    private func end(_ reason: String, isSilence: Bool = false) {
+        self.end(self.state == .open ? .lost(reason: reason) : .notSent(reason: reason, isSilence: isSilence))
     }
 
     private func end(_ failure: CallFailure) {

@@ -131,12 +131,12 @@ final class NodeLine {
         }
     }
 
-    /// Fails all queued calls with `notSent`, so that they can be retried at other nodes.
-    func dismissWaiting(_ reason: String) {
+    /// Fails all queued calls with a `notSent`, so that they can be retried at other nodes.
+    func dismissWaiting(_ failure: CallFailure) {
         guard !self.waiting.isEmpty else { return }
         let dismissed = self.waiting.unordered
         self.waiting = Heap()
-        self.loop.assumeIsolated().execute { for entry in dismissed { entry.turn(.failure(.notSent(reason: reason))) } }
+        self.loop.assumeIsolated().execute { for entry in dismissed { entry.turn(.failure(failure)) } }
     }
 
     private func anyWithRoom() -> NodeConnection? {

@@ -139,7 +139,9 @@ package final class RoutedClient {
         }
         guard self.isLocal else { return self.askStatus(line, timeout: timeout, completion: completion) }
         self.submit(StatusQuestion.clientRequest, to: node, timeout: timeout) { result in
-            guard let report = try? StatusQuestion.answer(in: result.get()) else { return completion(.failure(.init())) }
+            guard let report = try? StatusQuestion.answer(in: result.get()) else {
+                return completion(.failure(.init()))
+            }
             completion(.success(report))
         }
     }
@@ -169,7 +171,7 @@ package final class RoutedClient {
             return self.fail(operation, error ?? GyreError(Failure.timeout))
         }
         guard operation.tried.count < Self.attemptsMax, let line = self.line(for: operation) else {
-            let error = error ?? .unreachable("no node address is known")
+            let error = error ?? GyreError(.noNodeReachable, "no node address is known")
             if self.survey?.isWorthRetrying == true { return self.startOver(operation, after: error) }
             return self.fail(operation, error)
         }
@@ -264,11 +266,12 @@ package final class RoutedClient {
     /// Handles a call that received no response.
     private func onFailure(_ failure: CallFailure, of operation: RoutedOperation, over line: NodeLine) {
         switch failure {
-        case .notSent(let reason):
-            if self.hasHealthyLine(besides: [line]) { line.dismissWaiting(reason) }
+        case .notSent(let reason, let isSilence):
+            if self.hasHealthyLine(besides: [line]) { line.dismissWaiting(failure) }
             if operation.isBound { return operation.fail(.membersUnreachable(reason)) }
             let count = Set(operation.tried.map(\.address)).count
-            self.attempt(operation, after: .unreachable(reason, addressesTried: count))
+            let error = isSilence ? .unreachable(reason, addressesTried: count) : GyreError(.noNodeReachable, reason)
+            self.attempt(operation, after: error)
         case .lost(let reason): self.retryRead(operation, self.lost(reason))
         case .timeout: self.retryRead(operation, GyreError(Failure.timeout))
         case .loginRefused(let reason): operation.fail(.loginRefused(reason))
@@ -417,7 +420,9 @@ package final class RoutedClient {
             switch result {
             case .success(.failed(.denied(let reason))): completion(.failure(.init(reason: reason, isRefusal: true)))
             case .success(let response):
-                guard let report = try? StatusQuestion.answer(in: response) else { return completion(.failure(.init())) }
+                guard let report = try? StatusQuestion.answer(in: response) else {
+                    return completion(.failure(.init()))
+                }
                 line.noteSuccess()
                 if self.keepsView, !self.isClosed { self.view.learn(report) }
                 // Close the connection if the node has joined another cluster since the handshake. The next handshake
@@ -457,7 +462,7 @@ package final class RoutedClient {
 
     private func end(_ line: NodeLine, _ reason: String) {
         line.logger = nil
-        line.dismissWaiting(reason)
+        line.dismissWaiting(.notSent(reason: reason))
         line.close()
     }
 

@@ -50,12 +50,6 @@ enum ErrorText {
             + "rather than the Gyre port, which is usually 7400"
     }
 
-    /// Whether a reason from `NodeConnection` says only that no node answered, without naming a cause such as TLS.
-    static func isUnexplained(_ reason: String) -> Bool {
-        reason.hasPrefix("cannot connect to ") || reason.hasPrefix("the handshake with ")
-            || reason.hasSuffix(" did not complete the handshake in time")
-    }
-
     private static func text(ofRing error: RingError) -> String {
         switch error {
         case .invalidPartitionCount(let count, let allowed):

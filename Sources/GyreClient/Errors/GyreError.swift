@@ -139,10 +139,9 @@ extension GyreError {
         return error
     }
 
-    /// No connection could be opened. The hint is empty if `reason` already names the cause.
-    static func unreachable(_ reason: String, addressesTried: Int = 1) -> GyreError {
-        guard ErrorText.isUnexplained(reason) else { return GyreError(.noNodeReachable, reason) }
-        return GyreError(
+    /// No node has answered an attempt to connect.
+    static func unreachable(_ reason: String, addressesTried: Int) -> GyreError {
+        GyreError(
             .noNodeReachable, addressesTried > 1 ? "tried \(addressesTried) addresses; last error: \(reason)" : reason,
             try: "check that the nodes are running, and that GyreClient was given their --listen "
                 + "addresses (port 7400 by default)",

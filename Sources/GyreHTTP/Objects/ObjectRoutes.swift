@@ -149,7 +149,9 @@ struct ObjectRoutes: Sendable {
         let name: BucketName
         do { name = try BucketName(request.name.bucket) } catch { throw .badRequest("\(error)") }
         let response = try await self.ask(.admin(.bucketShow(name)), request.timeout)
-        do { return try GyreClient.bucket(in: BucketQuestion.answer(toClient: response)) } catch { throw Refusal(error) }
+        do { return try GyreClient.bucket(in: BucketQuestion.answer(toClient: response)) } catch {
+            throw Refusal(error)
+        }
     }
 
     /// Reads the key after a successful put. Returns nil if the read fails, does not reflect the put yet, or finds no

@@ -1,6 +1,6 @@
 import Glibc
 package import GyreRedis
-import GyreSystem
+package import GyreSystem
 package import NIOCore
 
 /// Where the keys of an import come from.

@@ -51,7 +51,9 @@ package final class SourceConnection {
     deinit { self.channel.close(promise: nil) }
 
     /// Splits a command line at spaces. The arguments must not contain spaces.
-    package static func words(_ line: String) -> [ByteBuffer] { line.split(separator: " ").map { ByteBuffer(substring: $0) } }
+    package static func words(_ line: String) -> [ByteBuffer] {
+        line.split(separator: " ").map { ByteBuffer(substring: $0) }
+    }
 
     package static func encoded(_ commands: [[ByteBuffer]]) -> ByteBuffer {
         var bytes = ByteBuffer()

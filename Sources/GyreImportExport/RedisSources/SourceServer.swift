@@ -26,7 +26,9 @@ package final class SourceServer: KeySource {
     private var verified: SourceStatus?
 
     /// Waits until the server can be read. Fails immediately if the server does not accept the first connection.
-    package init(_ address: SourceAddress, timeout: Duration, onWait: @escaping (SourceUnavailable) -> Void) async throws {
+    package init(_ address: SourceAddress, timeout: Duration, onWait: @escaping (SourceUnavailable) -> Void)
+        async throws
+    {
         self.address = address
         self.timeout = { timeout }
         self.onWait = onWait
@@ -43,7 +45,9 @@ package final class SourceServer: KeySource {
     package var scope: SourceScope { SourceScope(database: self.address.database, shard: self.verified?.shard) }
 
     /// Waits until the server is readable, and returns its status.
-    package func status() async throws -> SourceStatus { try await self.retrying { try await self.exchange([]).status } }
+    package func status() async throws -> SourceStatus {
+        try await self.retrying { try await self.exchange([]).status }
+    }
 
     /// Like `status`, but also waits until the server is known to have all writes up to now.
     package func currentStatus() async throws -> SourceStatus {
@@ -158,8 +162,9 @@ package final class SourceServer: KeySource {
     /// migration, which the status of a Redis replica does not show.
     package func checkOwnership(of key: SourceKey) throws {
         guard self.verified?.shard?.serves(key.key) == false else { return }
+        let name = String(decoding: key.key.readableBytesView.prefix(200), as: UTF8.self).debugDescription
         throw InputError(
-            "\(self.address) has the key \(key.text) but does not serve its hash slot; wait for "
+            "\(self.address) has the key \(name) but does not serve its hash slot; wait for "
                 + "resharding to finish, then import again"
         )
     }

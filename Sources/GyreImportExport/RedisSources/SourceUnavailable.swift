@@ -1,4 +1,4 @@
-import GyreRedis
+package import GyreRedis
 
 /// A Redis server cannot be read now, but a later attempt may succeed.
 package struct SourceUnavailable: InputOutputError {

@@ -3,6 +3,7 @@ import GyreMerkle
 import GyreMessages
 import GyreRing
 import GyreStorage
+import NIOCore
 
 /// What `Repairs` needs from its node.
 protocol RepairHost: NodeContext, ~Copyable {

@@ -79,7 +79,7 @@ extension Node {
         self.event(.clocksDisagree(self.clocks.isDisputeReported))
     }
 
-    var clockStatus: NodeStatus.Clock {
+    mutating func clockStatus() -> NodeStatus.Clock {
         var clock = NodeStatus.Clock()
         clock.clusterTime = self.clusterTime(at: self.now)
         clock.aheadMilliseconds = Int64(self.clocks.cluster.localDifference)

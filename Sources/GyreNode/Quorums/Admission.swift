@@ -51,7 +51,9 @@ extension Node {
         case .regionBarrier:
             if let deadline = self.regionDeadline(for: target, timeout) { self.beginBarrier(target, until: deadline) }
         case .changes(let feed):
-            if let deadline = self.regionDeadline(for: target, timeout) { self.beginFeed(feed, target, until: deadline) }
+            if let deadline = self.regionDeadline(for: target, timeout) {
+                self.beginFeed(feed, target, until: deadline)
+            }
         case .strictRedis(let isOn): self.setStrictRedis(isOn, target)
         case .keyCounts(let bucket):
             self.answerAfterTransactions(.count(bucket, target), about: Token(rawValue: 0)...Token(rawValue: .max))

@@ -95,7 +95,7 @@ extension Node {
         report.disk.hasFigures = diskFigures != nil
         report.damage = self.damageStatus
         report.damage.hasDamagedFile = figures.isDamaged
-        report.clock = self.clockStatus
+        report.clock = self.clockStatus()
         report.strictness = self.strictnessFigures()
         report.quorums = self.quorumStatus(report.strictness)
         report.peers = self.peerStatus

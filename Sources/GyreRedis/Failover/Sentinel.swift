@@ -1,5 +1,6 @@
 import GyreBase
 import GyreExecutor
+import GyreMessages
 import NIOCore
 
 /// The value of `--resp-cluster`.

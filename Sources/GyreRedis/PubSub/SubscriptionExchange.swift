@@ -1,6 +1,7 @@
 import GyreBase
 import GyreCausality
 import GyreExecutor
+import GyreMessages
 import NIOCore
 
 /// Exchanges subscriber counts with the other nodes, and decides which of them get a message.

@@ -20,7 +20,8 @@ extension StatusSummary {
             to: FoundingQuestion(), of: status.members(where: \.process.waitsForFounders), timeout: timeout)
         async let backups = client.answers(
             to: BackupsQuestion(), of: status.members(where: \.process.hasBackups), timeout: timeout)
-        async let damage = client.answers(to: DamageQuestion(), of: status.members(where: DamageQuestion.concerns), timeout: timeout)
+        async let damage = client.answers(
+            to: DamageQuestion(), of: status.members(where: DamageQuestion.concerns), timeout: timeout)
         async let regions = RegionSummary(status, client, timeout: timeout)
         let change = status.isRingChanging || status.hasAbsentMembers ? try? await client.ringReport() : nil
         var reports = await damage

@@ -253,9 +253,7 @@ package struct StatusSummary: Sendable {
     }
 
     private func node(_ row: Row) -> JSONText {
-        let certificate = row.report?.security.certificate
-        let counters = row.report?.counters.sorted { $0.key < $1.key }.map { ($0.key, JSONText.unsigned($0.value)) }
-        return .object([
+        let fields: [(String, JSONText)] = [
             ("name", .text(row.record.name)), ("node", .text(row.record.node.description)),
             ("state", .text(row.state)), ("address", .text(row.record.address.description)),
             ("zone", .text(row.record.zone)), ("weight", .integer(Int64(row.record.weight))),
@@ -272,13 +270,25 @@ package struct StatusSummary: Sendable {
             ("health_fault", row.healthFault.map { .text($0.rawValue) } ?? .null),
             ("sheds_clients", row.shedsClients.map { .bool($0) } ?? .null),
             ("cannot_reach", .list(row.faults.map(self.link))),
-            ("disk_size_bytes", row.room.map { .unsigned($0.sizeBytes) } ?? .null),
-            ("tombstones", row.report.flatMap { $0.disk.hasFigures ? JSONText.unsigned($0.disk.tombstones) : nil } ?? .null),
-            ("connections", row.report.map { .integer(Int64($0.process.connections)) } ?? .null),
-            ("transactions_open", row.report.map { .integer(Int64($0.transactions.open)) } ?? .null),
-            ("clock_ahead_ms", row.report.map { .integer($0.clock.aheadMilliseconds) } ?? .null),
-            ("certificate_expires_ms", certificate.map { .unsigned($0.expires.milliseconds) } ?? .null),
-            ("counters", counters.map { .object($0) } ?? .null),
-        ])
+        ]
+        return .object(fields + Self.reportedFields.map { name, value in (name, row.report.flatMap(value) ?? .null) })
+    }
+
+    /// The fields of a node that are null if it has not answered.
+    private static var reportedFields: [(String, (NodeStatus) -> JSONText?)] {
+        [
+            ("disk_size_bytes", { $0.disk.room.map { .unsigned($0.sizeBytes) } }),
+            ("tombstones", { $0.disk.hasFigures ? .unsigned($0.disk.tombstones) : nil }),
+            ("connections", { .integer(Int64($0.process.connections)) }),
+            ("transactions_open", { .integer(Int64($0.transactions.open)) }),
+            ("smallest_writes", { .integer(Int64($0.quorums.smallestWrites)) }),
+            ("clock_ahead_ms", { .integer($0.clock.aheadMilliseconds) }),
+            ("certificate_expires_ms", { $0.security.certificate.map { .unsigned($0.expires.milliseconds) } }),
+            ("counters", Self.counters),
+        ]
+    }
+
+    private static func counters(of report: NodeStatus) -> JSONText? {
+        .object(report.counters.sorted { $0.key < $1.key }.map { ($0.key, JSONText.unsigned($0.value)) })
     }
 }

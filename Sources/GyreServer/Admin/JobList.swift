@@ -52,7 +52,8 @@ struct JobList {
         self.addTransfers(to: &answer)
         for backlog in hints where backlog.count > 0 {
             let name = self.shell.called(backlog.target)
-            let isAway = self.shell.member(backlog.target).map { $0.state != .removed && $0.liveness != .alive } ?? false
+            let isAway =
+                self.shell.member(backlog.target).map { $0.state != .removed && $0.liveness != .alive } ?? false
             answer.jobs.append(
                 Job(
                     "hints",

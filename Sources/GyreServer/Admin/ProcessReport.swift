@@ -18,7 +18,8 @@ struct ProcessReport {
             ProcessFigures.text(of: path)?.split(separator: "\n").first.map(String.init)
         }
         var facts = [
-            "version": gyreVersion, "started_at": RFC3339.format(self.shell.startedAt), "time": RFC3339.format(self.shell.now.wall),
+            "version": gyreVersion, "started_at": RFC3339.format(self.shell.startedAt),
+            "time": RFC3339.format(self.shell.now.wall),
         ]
         facts["kernel"] = firstLine("/proc/sys/kernel/osrelease")
         facts["architecture"] = firstLine("/proc/sys/kernel/arch")

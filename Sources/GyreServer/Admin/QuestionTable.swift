@@ -45,7 +45,9 @@ enum QuestionTable {
     static var types: [any Question.Type] { Self.rows.map(\.type) }
 
     /// Decodes a question. Returns nil if its topic is unknown or its body is invalid.
-    static func question(in inquiry: Inquiry) -> (any Question)? { try? Self.rowsByTopic[inquiry.topic]?.type.init(inquiry) }
+    static func question(in inquiry: Inquiry) -> (any Question)? {
+        try? Self.rowsByTopic[inquiry.topic]?.type.init(inquiry)
+    }
 
     /// Answers an authorized question. `then` is called once.
     static func answer(_ inquiry: Inquiry, _ shell: NodeShell, timeout: TimeSpan, then: @escaping Respond) {
@@ -61,7 +63,9 @@ enum QuestionTable {
         let answer: @Sendable (Inquiry, NodeShell, TimeSpan, @escaping Respond) -> Void
 
         /// A question whose handler may fail or finish asynchronously.
-        init<Asked: Question>(_ type: Asked.Type, later handle: @escaping @Sendable (Asked, QuestionCall<Asked>) -> Void) {
+        init<Asked: Question>(
+            _ type: Asked.Type, later handle: @escaping @Sendable (Asked, QuestionCall<Asked>) -> Void
+        ) {
             self.type = type
             self.answer = { inquiry, shell, timeout, respond in
                 let call = QuestionCall<Asked>(shell: shell, timeout: timeout) { respond(Asked.response($0)) }

@@ -28,7 +28,8 @@ struct UserExport {
         let users = self.userRecords
         return KnownUsers.Answer(
             present: users.filter { !$0.rights.isRemoved }.map(\.name.description),
-            removed: users.filter(\.rights.isRemoved).map(\.name.description), hasMode: self.shell.access.modeRecord != nil,
+            removed: users.filter(\.rights.isRemoved).map(\.name.description),
+            hasMode: self.shell.access.modeRecord != nil,
             hasForgottenUsers: self.shell.access.contents.hasForgottenNames)
     }
 }

@@ -184,7 +184,9 @@ private final class WaitingConnection: ChannelInboundHandler {
 
     private func send(_ frame: Frame, _ context: ChannelHandlerContext) {
         var buffer = ByteBuffer()
-        do { try FrameEncoder.encode(frame, forPreviousRelease: self.isPreviousRelease, into: &buffer) } catch { return context.close(promise: nil) }
+        do { try FrameEncoder.encode(frame, forPreviousRelease: self.isPreviousRelease, into: &buffer) } catch {
+            return context.close(promise: nil)
+        }
         context.writeAndFlush(self.wrapOutboundOut(buffer), promise: nil)
     }
 }

@@ -120,7 +120,9 @@ final class RegionLink: ChannelInboundHandler {
 
     private func write(_ frame: Frame) {
         if self.output.readableBytes == 0 { self.shell.loop.assumeIsolated().execute(self.flush) }
-        do { try FrameEncoder.encode(frame, forPreviousRelease: !self.shell.hasAdoptedCurrent, into: &self.output) } catch {
+        do {
+            try FrameEncoder.encode(frame, forPreviousRelease: !self.shell.hasAdoptedCurrent, into: &self.output)
+        } catch {
             self.shell.counters.framesUnsendable += 1
             self.end("\(error)")
         }

@@ -181,7 +181,9 @@ extension NodeShell {
     }
 
     /// Builds the audit event for an administrative command that `answerer` runs.
-    func event(of use: RequestUse, at answerer: NodeID, _ access: ConnectionAccess, _ origin: AccessOrigin) -> AuditEvent {
+    func event(of use: RequestUse, at answerer: NodeID, _ access: ConnectionAccess, _ origin: AccessOrigin)
+        -> AuditEvent
+    {
         func name(of node: NodeID) -> AuditText { AuditText(self.member(node)?.name ?? "\(node)") }
         var event = self.event(.admin, use.name, use.bucket, access, origin, result: "ok")
         switch use.subject {

@@ -166,7 +166,8 @@ extension ClientRequest {
         case Kind.operate: self = .admin(.operate(try KeyOperationRequest(decoding: &buffer)))
         case Kind.cut: self = .admin(.cut(try CutRequest(decoding: &buffer)))
         case Kind.inquire:
-            let inquiry = try Inquiry(topic: buffer.readFixed(), body: buffer.readCounted(bytesMax: Inquiry.bodyBytesMax))
+            let inquiry = try Inquiry(
+                topic: buffer.readFixed(), body: buffer.readCounted(bytesMax: Inquiry.bodyBytesMax))
             self = .admin(try AdminRequest(received: inquiry))
         // Nested relays are refused, because they could overflow the stack.
         case Kind.relay where !isRelayed:

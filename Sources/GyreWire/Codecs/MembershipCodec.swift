@@ -1,5 +1,6 @@
 public import GyreBase
 public import GyreMembership
+import GyreMessages
 import NIOCore
 
 extension MemberRecord {

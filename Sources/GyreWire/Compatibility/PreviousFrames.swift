@@ -33,7 +33,9 @@ extension FrameEncoder {
         while let frame = try decoder.next() { try Self.encode(frame, forPreviousRelease: true, into: &buffer) }
     }
 
-    private static func append(_ kind: FrameKind, _ tag: UInt64, _ response: ClientResponse, to buffer: inout ByteBuffer)
+    private static func append(
+        _ kind: FrameKind, _ tag: UInt64, _ response: ClientResponse, to buffer: inout ByteBuffer
+    )
         throws(WireError)
     {
         try Self.append(kind, to: &buffer) { out throws(DecodeError) in

@@ -24,7 +24,8 @@ extension HelloReply {
         } else if text.hasPrefix("settings differ: ") {
             self = .refused(reason: text, cause: .settings)
         } else {
-            self = .refused(reason: text, cause: text.contains("is waiting because its store") ? .unusableStore : .other)
+            self = .refused(
+                reason: text, cause: text.contains("is waiting because its store") ? .unusableStore : .other)
         }
     }
 }

@@ -1,5 +1,5 @@
-import GyreAdmin
 import ArgumentParser
+import GyreAdmin
 import GyreClient
 import GyreMessages
 import GyreReports

@@ -1,5 +1,5 @@
-import GyreImportExport
 import ArgumentParser
+import GyreImportExport
 import GyreReports
 import GyreSecurity
 

@@ -1,6 +1,6 @@
-import GyreImportExport
 import ArgumentParser
 import GyreClient
+import GyreImportExport
 import GyreMembership
 import GyreRedis
 import NIOCore

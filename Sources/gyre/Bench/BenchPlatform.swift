@@ -1,5 +1,5 @@
-import GyreImportExport
 import Glibc
+import GyreImportExport
 import GyreMembership
 import GyreReports
 

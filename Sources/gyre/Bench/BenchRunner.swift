@@ -1,5 +1,5 @@
-import GyreAdmin
 import ArgumentParser
+import GyreAdmin
 import GyreBase
 import GyreCausality
 import GyreClient
@@ -160,7 +160,9 @@ final class BenchRunner {
         }
         self.clients[0].submit(StatusQuestion.clientRequest, timeout: .seconds(5)) { result in
             guard !self.isOver else { return }
-            do { self.describe(try StatusQuestion.answer(toClient: result.get()), failed: failed) } catch { failed(error) }
+            do { self.describe(try StatusQuestion.answer(toClient: result.get()), failed: failed) } catch {
+                failed(error)
+            }
         }
     }
 

@@ -1,5 +1,5 @@
-import GyreAdmin
 import ArgumentParser
+import GyreAdmin
 import GyreBase
 import GyreClient
 import GyreMembership

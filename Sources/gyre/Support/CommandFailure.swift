@@ -1,7 +1,7 @@
-import GyreImportExport
 import ArgumentParser
 import GyreBackup
 import GyreClient
+import GyreImportExport
 import GyreReports
 import GyreSystem
 

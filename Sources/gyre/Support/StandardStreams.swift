@@ -1,5 +1,5 @@
-import GyreImportExport
 import Glibc
+import GyreImportExport
 import GyreSystem
 
 /// Standard input, output and error, without Foundation. All text output goes through this type. Control characters are

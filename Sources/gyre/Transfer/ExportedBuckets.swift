@@ -1,7 +1,7 @@
-import GyreImportExport
 import ArgumentParser
 import GyreCausality
 import GyreClient
+import GyreImportExport
 import GyreMessages
 import GyreReports
 import NIOCore

@@ -1,7 +1,7 @@
-import GyreImportExport
 import GyreBase
 import GyreCausality
 import GyreClient
+import GyreImportExport
 import GyreMessages
 import GyreRedis
 import NIOCore

@@ -3,6 +3,7 @@ import GyreBackup
 import GyreBase
 import GyreClient
 import GyreExecutor
+import GyreImportExport
 import GyreMessages
 import GyreRedis
 import GyreReports

@@ -1,6 +1,6 @@
-import GyreAdmin
 import ArgumentParser
 import FoundationEssentials
+import GyreAdmin
 import GyreBase
 import GyreCausality
 import GyreClient

@@ -109,9 +109,9 @@ extension FakeHost: GapHost {
     @Test func anOperatorEndsABlockedGap() {
         self.recover()
         for _ in 0..<5 { self.runRound(incomplete: self.host.peers) }
-        #expect(self.gaps.statusCounters.map(\.name) == [NodeStatus.gapLeaves, NodeStatus.healingBlocked])
+        #expect(self.gaps.status.shortfall == .lostRecords && self.gaps.status.isHealingBlocked)
         self.gaps.acceptLoss(at: self.host.now.instant)
         for _ in 0..<2 { self.runRound(incomplete: self.host.peers) }
-        #expect(self.gaps.statusCounters.isEmpty)
+        #expect(self.gaps.status == NodeStatus.Damage())
     }
 }

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreMessages
 import GyreSimulator
 import Testing
 
@@ -49,7 +50,7 @@ struct LargeSentinelTests {
     private func checkNewLink(_ before: [Int]) throws {
         // The first `SENTINEL` command has changed all offers.
         try self.cluster.pass(.seconds(1))
-        _ = self.cluster.takePublished()
+        _ = self.cluster.takeRedisMessages()
         try self.cluster.closeLink(0, 8)
         #expect(try !self.named(by: 0).contains(8))
         try self.cluster.awaitLinks(of: 0)
@@ -58,7 +59,7 @@ struct LargeSentinelTests {
 
         // Format 21 has the flags 4, for a node that sends no beats, and 8, which asks for the receiver's offer.
         let offers: Set<[UInt8]> = [[2, 7, 1, 0x68, 0x1B, 0x58], [2, 15, 1, 0x68, 0x1B, 0x58]]
-        #expect(Set(self.cluster.takeBytes(sentBy: 0, on: "\0offers")) == offers)
+        #expect(Set(self.cluster.takeBytes(sentBy: 0, of: RedisMessage.offer)) == offers)
     }
 
     private func expectFailover(from lost: Int, within span: TimeSpan, fault: () throws -> Void) throws {

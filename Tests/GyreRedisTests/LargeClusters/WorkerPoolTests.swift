@@ -14,16 +14,14 @@ struct WorkerPoolTests {
         try cluster.pass(.milliseconds(100))
         cluster.setLatency(.milliseconds(40))
         for (number, worker) in workers.prefix(4).enumerated() {
-            _ = cluster.takePublished()
+            _ = cluster.takeRedisMessages()
             _ = cluster.takeRequests()
             try cluster.run("RPUSH jobs \(number)", at: 11)
             let pushedAt = cluster.now
             #expect(try cluster.receive(on: worker, within: .milliseconds(1_500)) == "$1 \(number)")
             #expect(cluster.now.since(pushedAt) > .milliseconds(200))
             try cluster.pass(.milliseconds(300))
-            let wakes = cluster.takePublished().count {
-                $0.channel == ByteBuffer(string: "\0waiters") && $0.message.readableBytesView.first == 3
-            }
+            let wakes = cluster.takeBodies(of: RedisMessage.waiters).count { $0.bytes.first == 3 }
             let locks = cluster.takeRequests().count {
                 if case .get(let get) = $0.request { get.lock != nil } else { false }
             }

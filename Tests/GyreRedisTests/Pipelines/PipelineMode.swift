@@ -25,7 +25,7 @@ extension RedisCluster {
     /// One counter of a node's status, or nil if the node does not report it.
     func statusCounter(_ counter: String, of node: Int) throws -> UInt64? {
         guard case .status(let report) = try self.ask(.admin(.status), at: node) else { return nil }
-        return report.counters.first { $0.name == counter }?.value
+        return report.counters[counter]
     }
 }
 

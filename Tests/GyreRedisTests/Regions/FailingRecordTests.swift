@@ -44,7 +44,7 @@ struct FailingRecordTests {
 
         // After a barrier, a read of any one owner sees the writes, as it does where they were made.
         try regions.clusters[1].start(2)
-        #expect(try regions.ask(.regionBarrier, in: 0) == self.passed)
+        #expect(try regions.ask(.admin(.regionBarrier), in: 0) == self.passed)
         for key in self.keys {
             let records = regions.clusters[1].records(of: try ObjectName(bucket: bucket, key: ByteBuffer(string: key)))
             #expect(records.map(\.versions.count) == [1, 1, 1], "\(key)")
@@ -66,7 +66,7 @@ struct FailingRecordTests {
         #expect(link.uncompared > 0)
 
         try regions.clusters[1].start(1)
-        #expect(try regions.ask(.regionBarrier, in: 0) == self.passed)
+        #expect(try regions.ask(.admin(.regionBarrier), in: 0) == self.passed)
         try regions.expect(["EXISTS " + (self.keys + later).joined(separator: " ")], ":64")
     }
 
@@ -83,7 +83,7 @@ struct FailingRecordTests {
         let arrived = Set(regions.clusters[1].storedNames)
 
         try regions.clusters[1].start(1)
-        #expect(try regions.ask(.regionBarrier, in: 0) == self.passed)
+        #expect(try regions.ask(.admin(.regionBarrier), in: 0) == self.passed)
         try self.kill(1, in: regions)
         var readable: Set<ObjectName> = []
         for key in self.keys where try regions.ask(["GET \(key)"], in: 1) == "$1 v" { readable.insert(try name(key)) }
@@ -108,15 +108,16 @@ struct FailingRecordTests {
         #expect(link.lagMilliseconds > 26_000)
         #expect(regions.links(of: 1).first?.incomingLagMilliseconds ?? 0 > 24_000)
 
-        let removal = try regions.ask(RegionChange(region: "eu", seeds: []).request, in: 1, timeout: .seconds(10))
+        let removal = try regions.ask(
+            .admin(.changeRegions(RegionChange(region: "eu", seeds: []))), in: 1, timeout: .seconds(10))
         #expect(removal.refusal?.contains("writes that are not yet replicated") == true)
         _ = try regions.ask(.admin(.bucketSet(bucket, [.home(BucketHome("us", isMoving: true))])), in: 0)
         // A whole comparison fails in this time.
-        #expect(try regions.ask(.regionBarrier, in: 0, timeout: .seconds(30)) == .failed(.timeout))
+        #expect(try regions.ask(.admin(.regionBarrier), in: 0, timeout: .seconds(30)) == .failed(.timeout))
         #expect(try regions.ask(["SET other v"], in: 1).hasPrefix("-READONLY"))
 
         try regions.clusters[1].setDiskRoom(DiskRoom(freeBytes: 1 << 29, sizeBytes: 1 << 30), of: 0)
-        #expect(try regions.ask(.regionBarrier, in: 0) == self.passed)
+        #expect(try regions.ask(.admin(.regionBarrier), in: 0) == self.passed)
         try regions.settle()
         #expect(try regions.ask(["GET job", "SET other v"], in: 1) == "$1 v +OK")
     }

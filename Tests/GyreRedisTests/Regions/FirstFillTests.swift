@@ -65,7 +65,7 @@ struct FirstFillTests {
         #expect(self.filling(0, of: regions) == [])
 
         try regions.clusters[1].setDiskRoom(DiskRoom(freeBytes: 1 << 29, sizeBytes: 1 << 30), of: 0)
-        #expect(try regions.ask(.regionBarrier, in: 0) == self.passed)
+        #expect(try regions.ask(.admin(.regionBarrier), in: 0) == self.passed)
         #expect(self.filling(1, of: regions) == [])
         try self.expectKeys(in: regions)
     }
@@ -74,7 +74,7 @@ struct FirstFillTests {
         let regions = try LinkedRegions(nodes: [1, 1, 1])
         try self.writeKeys(in: regions)
         try #require(try regions.add(1) == self.passed)
-        try #require(try regions.ask(.regionBarrier, in: 0) == self.passed)
+        try #require(try regions.ask(.admin(.regionBarrier), in: 0) == self.passed)
         try regions.sever(1)
         try #require(try regions.add(2) == self.passed)
         try regions.wait(.seconds(8))
@@ -82,7 +82,8 @@ struct FirstFillTests {
         #expect(self.filling(2, of: regions) == ["us"])
 
         try #require(
-            try regions.ask(RegionChange(region: "us", seeds: [], isForced: true).request, in: 0) == self.passed)
+            try regions.ask(.admin(.changeRegions(RegionChange(region: "us", seeds: [], isForced: true))), in: 0)
+                == self.passed)
         try regions.wait(.seconds(2))
         #expect(regions.awaitedRegions(in: 2) == [nil])
         try self.expectKeys(in: regions)

@@ -83,7 +83,8 @@ struct FirstLinkTests {
     @Test func aCheckOutlastsItsRequestAndLinksOnlyWhileACommandWaits() throws {
         let regions = try LinkedRegions(nodes: [1, 1])
         for region in 0..<2 { try self.fill("k\(region)-", count: 5, in: region, of: regions) }
-        let request = RegionChange(region: "us", seeds: ["10.0.1.1:7400"], home: .region("eu")).request
+        let request = ClientRequest.admin(
+            .changeRegions(RegionChange(region: "us", seeds: ["10.0.1.1:7400"], home: .region("eu"))))
         #expect(try regions.ask(request, in: 0, timeout: .milliseconds(400)) == .failed(.timeout))
         try regions.wait(.seconds(7))
         #expect(regions.links(of: 0) + regions.links(of: 1) == [])

@@ -107,7 +107,7 @@ struct HomeTests {
             #expect(try regions.ask([command], in: 1) == "\(refusal) is eu; \(remedy)", "\(command)")
         }
         let removal = RegionChange(region: "eu", seeds: [], isForced: true)
-        try #require(try regions.ask(removal.request, in: 1).refusal == nil)
+        try #require(try regions.ask(.admin(.changeRegions(removal)), in: 1).refusal == nil)
         try regions.wait(.seconds(2))
         #expect(
             try regions.ask(["SET k v"], in: 1)

@@ -87,14 +87,14 @@ struct LinkHomeTests {
 
     @Test func turningStrictRedisOnAssignsHomes() throws {
         let regions = try LinkedRegions(nodes: [1, 1])
-        func turn(_ topic: Inquiry.Topic, in region: Int) throws {
-            let request = ClientRequest.admin(.inquire(Inquiry(topic: topic, body: ByteBuffer())))
+        func turn(on isOn: Bool, in region: Int) throws {
+            let request = ClientRequest.admin(.strictRedis(isOn: isOn))
             try #require(try regions.ask(request, in: region).refusal == nil)
         }
-        for region in 0..<2 { try turn(.strictRedisOff, in: region) }
+        for region in 0..<2 { try turn(on: false, in: region) }
         try #require(try regions.add(1).refusal == nil)
         #expect(try self.homes(of: "redis", regions) == [nil, nil])
-        try turn(.strictRedisOn, in: 1)
+        try turn(on: true, in: 1)
         try regions.settle()
         #expect(try self.homes(of: "redis:3", regions) == ["us", "us"])
     }

@@ -41,7 +41,7 @@ struct MovedRegionTests {
         let (regions, moved) = try self.withCopy(nodes: 3)
         #expect(try regions.ask(["SET a 2"], in: moved) == "+OK")
         #expect(try regions.add(moved).refusal == nil)
-        #expect(try regions.ask(.regionBarrier, in: 0).refusal == nil)
+        #expect(try regions.ask(.admin(.regionBarrier), in: 0).refusal == nil)
         #expect(try regions.ask(["GET a"], in: 0) == "$1 2")
     }
 
@@ -49,7 +49,7 @@ struct MovedRegionTests {
         let (regions, copy) = try self.withCopy(nodes: 1, isOutdated: true)
         #expect(try regions.add(copy).refusal?.contains("restored from an older copy") == true)
         try regions.start(1)
-        #expect(try regions.ask(.regionBarrier, in: 0).refusal == nil)
+        #expect(try regions.ask(.admin(.regionBarrier), in: 0).refusal == nil)
     }
 
     /// In the previous format, the seeds are the only addresses that a new node learns from its members.

@@ -252,7 +252,9 @@ struct RegionListTests {
         try regions.settle()
         regions.clusters[0].setLatency(.milliseconds(40))
         _ = regions.clusters[1].takeRequests()
-        try regions.wait(.seconds(20)) { regions.clusters[1].takeRequests().contains { $0.request == .regionBarrier } }
+        try regions.wait(.seconds(20)) {
+            regions.clusters[1].takeRequests().contains { $0.request == .admin(.regionBarrier) }
+        }
         for number in 0..<count {
             regions.clusters[0].connect().send(["RENAME l\(number) m\(number)"])
             try regions.wait(.milliseconds(Int64(800 / count)))

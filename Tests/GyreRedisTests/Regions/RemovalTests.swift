@@ -13,18 +13,21 @@ struct RegionRemovalTests {
         try regions.sever(1)
         try regions.ask(["SET last ap"], in: 2)
         try regions.wait(.seconds(1))
-        #expect(try regions.ask(RegionChange(region: "ap", seeds: []).request, in: 0) == .done)
+        #expect(try regions.ask(.admin(.changeRegions(RegionChange(region: "ap", seeds: []))), in: 0) == .done)
         try regions.wait(.seconds(1))
         try regions.sever(0)
         regions.cut(nil)
-        #expect(try regions.ask(.regionBarrier, in: 0) == .done)
+        #expect(try regions.ask(.admin(.regionBarrier), in: 0) == .done)
         #expect((0..<3).map { regions.links(of: $0).map(\.region) } == [["us"], ["eu"], []])
         try regions.expect(["GET last"], "$2 ap")
     }
 
     private func remove(from regions: LinkedRegions, isForced: Bool = false) throws -> String? {
-        try regions.ask(RegionChange(region: "us", seeds: [], isForced: isForced).request, in: 0, timeout: .seconds(10))
-            .refusal
+        try regions.ask(
+            .admin(.changeRegions(RegionChange(region: "us", seeds: [], isForced: isForced))), in: 0,
+            timeout: .seconds(10)
+        )
+        .refusal
     }
 
     @Test func aRunningRegionWithUnsentWritesNeedsForce() throws {

@@ -1,4 +1,5 @@
 import GyreBase
+import GyreMessages
 import GyreSimulator
 import NIOCore
 import Testing
@@ -35,7 +36,6 @@ extension RedisCluster {
 
     /// The messages that nodes have sent on the channel of tracking since the last call.
     func takeTrackingMessages() -> [(node: Int, bytes: [UInt8])] {
-        self.takePublished().filter { $0.channel == ByteBuffer(string: "\0tracking") }
-            .map { ($0.node, Array($0.message.readableBytesView)) }
+        self.takeBodies(of: RedisMessage.tracking)
     }
 }

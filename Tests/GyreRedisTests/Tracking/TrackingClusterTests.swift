@@ -236,7 +236,6 @@ struct TrackingClusterTests {
     /// Nodes of different versions exchange these bytes, so they must never change.
     @Test func theBytesOfTheMessages() throws {
         let cluster = try RedisCluster(nodes: 2)
-        let channel = ByteBuffer(string: "\0tracking")
         let client = try cluster.track("BCAST")
         let first = cluster.takeTrackingMessages()
         try #require(first.map(\.node) == [0, 1])
@@ -251,12 +250,12 @@ struct TrackingClusterTests {
         let bucket: [UInt8] = [5, 114, 101, 100, 105, 115]
         let stored: [UInt8] = [1] + bucket + [1, 97, 1, 2, 3, 4, 5, 6, 7, 8]
         let expired: [UInt8] = [2] + bucket + [1, 98]
-        cluster.receive(ByteBuffer(bytes: report([3], stored, expired)), on: channel, at: 0)
+        cluster.receive(.tracking(ByteBuffer(bytes: report([3], stored, expired))), at: 0)
         let keys = try cluster.messages(on: client).split(separator: " ").filter { $0 == "a" || $0 == "b" }
         #expect(keys == ["a", "b"])
         // A truncated report is ignored, and the next complete one reveals the gap.
-        cluster.receive(ByteBuffer(bytes: report([4], stored).dropLast()), on: channel, at: 0)
-        cluster.receive(ByteBuffer(bytes: report([5])), on: channel, at: 0)
+        cluster.receive(.tracking(ByteBuffer(bytes: report([4], stored).dropLast())), at: 0)
+        cluster.receive(.tracking(ByteBuffer(bytes: report([5]))), at: 0)
         #expect(client.take() == invalidationOfAll)
         client.close()
         try cluster.pass(.milliseconds(50))

@@ -3,7 +3,7 @@ import GyreCausality
 import GyreMembership
 import GyreMessages
 import GyreRedis
-import GyreWire
+package import GyreWire
 package import NIOCore
 
 // What must hold for any bytes from outside: no decoder traps, and what decodes encodes to the same bytes again.
@@ -60,11 +60,11 @@ private func checkStream(_ stream: ByteBuffer) {
     let (whole, error) = frames(in: stream, pieceBytes: .max)
     let (dripped, drippedError) = frames(in: stream, pieceBytes: 1)
     require(whole == dripped && error == drippedError, "the cut of a stream does not matter")
-    var again = ByteBuffer()
+    var rest = stream
     for frame in whole {
-        do { try FrameEncoder.encode(frame, into: &again) } catch { require(false, "a decoded frame encodes") }
+        let payloadBytes = Int(rest.getInteger(at: rest.readerIndex, as: UInt32.self) ?? 0)
+        checkEncoding(of: frame, received: rest.readSlice(length: 16 + payloadBytes) ?? ByteBuffer())
     }
-    require(stream.readableBytesView.starts(with: again.readableBytesView), "frames encode to the same bytes")
 }
 
 private func checkPayload(_ payload: ByteBuffer, kind: FrameKind) {
@@ -75,9 +75,35 @@ private func checkPayload(_ payload: ByteBuffer, kind: FrameKind) {
     var decoder = FrameDecoder(handshakeDone: !kind.isHandshake)
     decoder.append(bytes)
     guard let frame = try? decoder.next() else { return }
-    var again = ByteBuffer()
-    do { try FrameEncoder.encode(frame, into: &again) } catch { require(false, "a decoded message encodes") }
-    require(again == bytes, "a message encodes to the same bytes")
+    checkEncoding(of: frame, received: bytes)
+}
+
+/// A message has one encoding in each release.
+private func checkEncoding(of frame: Frame, received: ByteBuffer) {
+    var encodings: [ByteBuffer] = []
+    for isPrevious in [false, true] {
+        var again = ByteBuffer()
+        do { try FrameEncoder.encode(frame, forPreviousRelease: isPrevious, into: &again) } catch { continue }
+        encodings.append(again)
+    }
+    // The translation loses the order of counters, the spelling of numbers in a refusal, and the release of each part
+    // of a batch.
+    let isExact =
+        switch frame {
+        case .helloReply(.refused(_, .twin)), .batch: false
+        default: !frame.hasCounterList
+        }
+    require(!isExact || encodings.contains(received), "a message encodes to the same bytes")
+}
+
+extension Frame {
+    /// Whether the frame has a status in the form of the previous release.
+    package var hasCounterList: Bool {
+        switch self {
+        case .response(_, .status), .peer(.forwarded(_, .status)): true
+        default: false
+        }
+    }
 }
 
 /// The commands of a Redis client fed in pieces, and whether they end in an error.

@@ -96,11 +96,8 @@ final class TransferWatch: Sendable {
         while !self.isOver.load(ordering: .relaxed) {
             for (index, client) in clients.enumerated() {
                 guard let report = try? await client.status() else { continue }
-                func figure(_ name: String) -> Int {
-                    report.counters.first { $0.name == name }.map { Int($0.value) } ?? 0
-                }
-                sent[index] = max(sent[index], figure("exchange_bytes"))
-                let rate = figure("transfer_keys") * 1_000 / max(1, figure("transfer_milliseconds"))
+                sent[index] = max(sent[index], Int(report.counters["exchange_bytes"] ?? 0))
+                let rate = Int(report.transfers.keysFetched * 1_000 / max(1, report.transfers.elapsedMilliseconds))
                 self.fastest.max(rate, ordering: .relaxed)
             }
             self.most.max(sent.reduce(0, +), ordering: .relaxed)

@@ -84,7 +84,7 @@ final class PinnedClient: Sendable {
 
     /// The node's counter of that name.
     func counter(_ name: String) async throws -> UInt64 {
-        try await self.status().counters.first { $0.name == name }?.value ?? 0
+        try await self.status().counters[name] ?? 0
     }
 
     /// Ends the connection.

@@ -75,7 +75,7 @@ struct Rebuild {
             try await wait(.seconds(600), until: "the lost disk is rebuilt; \(repaired) keys so far") {
                 // While it is busy it may answer late.
                 guard let report = try? await node.status() else { return false }
-                repaired = report.counters.first { $0.name == "keys_repaired" }.map { Int($0.value) } ?? 0
+                repaired = report.counters["keys_repaired"].map { Int($0) } ?? 0
                 let members = report.members.map(\.record).filter { $0.state != .removed }
                 return members.count == 3 && !members.contains { $0.node == old }
             }

@@ -205,7 +205,7 @@ struct RingChange {
         var figures = Figures()
         for index in nodes {
             guard let report = try? await self.report(index) else { continue }
-            figures.sent += report.counters.first { $0.name == "exchange_bytes" }.map { Int($0.value) } ?? 0
+            figures.sent += report.counters["exchange_bytes"].map { Int($0) } ?? 0
             let all = Int(report.partitionCount) * Int(report.replicas)
             let own = report.members.first { $0.record.node == report.me }.map { Int($0.ownedSlots) } ?? 0
             // Keys of the writer are small, those that were loaded are not.
@@ -231,12 +231,11 @@ struct RingChange {
             var isSettled = true
             for index in nodes {
                 guard let report = try? await self.report(index) else { return false }
-                func figure(_ name: String) -> UInt64 { report.counters.first { $0.name == name }?.value ?? 0 }
                 let owners = report.members.count { $0.ownedSlots > 0 }
-                let left = figure("transfer_partitions_missing") + figure("transfer_partitions_foreign")
+                let left = report.transfers.partitionsMissing + report.transfers.partitionsForeign
                 texts.append("\(self.cluster.name(index)) \(owners) owners, \(left) left")
                 isSettled =
-                    isSettled && owners == nodes.count && left == 0 && figure("ring_changing") == 0
+                    isSettled && owners == nodes.count && left == 0 && !report.transfers.isRingChanging
                     && report.ringEpoch > 0
             }
             seen = texts.joined(separator: "; ")

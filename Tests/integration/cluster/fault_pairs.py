@@ -380,7 +380,7 @@ class Trial:
             scanned = row["counters"]["objects_scanned"]
             # A restart resets the counter.
             before = scanned_before[row["name"]] = min(scanned, scanned_before.get(row["name"], scanned))
-            return row["keys"] is not None and scanned - before > row["keys"] + row["counters"]["storage_tombstones"]
+            return row["keys"] is not None and scanned - before > row["keys"] + row["tombstones"]
 
         def is_scrubbed():
             status = self._watch()

@@ -221,7 +221,7 @@ class KnownData:
 
     def wait_until_stored(self):
         def stored():
-            return {(row["keys"], row["counters"]["storage_tombstones"]) for row in self.nodes[0].json("status")["nodes"]}
+            return {(row["keys"], row["tombstones"]) for row in self.nodes[0].json("status")["nodes"]}
 
         until(lambda: stored() == {(len(self.values) + 1, 0)}, "all nodes have the keys, and no tombstones")
 

@@ -92,7 +92,7 @@ def test_an_old_copy_that_is_copied_over_the_store_revives_no_deleted_keys(clust
     nodes.start()
     assert set(in_batches(first.client(), [("DEL", key) for key in deleted])) == {1}
     until(lambda: all(row["keys"] == len(kept) for row in members(first).values()), "all nodes have deleted the keys")
-    until(lambda: total(nodes, "storage_tombstones") == 0, "the tombstones are gone")
+    until(lambda: not any(row["tombstones"] for row in nodes[0].json("status")["nodes"]), "the tombstones are gone")
     first.stop()
     nodes.start()
     kept |= store(nodes, small_values(10, "later"))

@@ -167,7 +167,7 @@ def test_the_smallest_w_decides_whether_a_removal_needs_force(cluster, source):
         nodes[0].gyre("bucket", "set", "logs", "w=1")
     else:
         nodes[3].restart(writes=1)
-    until(lambda: all(row["counters"] and row["counters"].get("smallest_writes", 1) == 1 for row in rows(nodes[0])), "all know the W")
+    until(lambda: all(row["smallest_writes"] == 1 for row in rows(nodes[0])), "all know the W")
     stop(nodes, 1)
     assert "the smallest W of any bucket or node is 1" in refusal(nodes[0], "n4")
 

@@ -94,7 +94,7 @@ def expect_copies(nodes, replicas):
     keys = nodes[0].client()("DBSIZE")
 
     def copies():
-        return sum(row["keys"] - row["counters"]["storage_tombstones"] for row in nodes[0].json("status")["nodes"])
+        return sum(row["keys"] - row["tombstones"] for row in nodes[0].json("status")["nodes"])
 
     until(lambda: copies() == keys * replicas, f"{keys} keys have {replicas} copies each")
     identities = [json.loads((node.data / "identity.json").read_text()) for node in nodes]

@@ -88,7 +88,7 @@ def test_two_new_nodes_replace_a_dead_one(cluster):
 
     def stored():
         rows = [row for row in members(nodes[0]).values() if row["keys"] is not None]
-        return sum(row["keys"] for row in rows), sum(row["counters"]["storage_tombstones"] for row in rows)
+        return sum(row["keys"] for row in rows), sum(row["tombstones"] for row in rows)
 
     until(lambda: stored() == (3 * len(KEYS[1:]), 0), "each key has three replicas, and the tombstones are gone")
     assert [read(new[0], key) for key in KEYS[:3]] == [None, "old", "old"]

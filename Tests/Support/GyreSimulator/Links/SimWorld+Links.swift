@@ -25,9 +25,14 @@ extension SimWorld {
         let connection = self.connections.number(at: index, to: target)
         guard connection != 0 else { return }
         var bytes = ByteBuffer()
-        do { try FrameEncoder.encode(self.misquoted(message), into: &bytes) } catch {
+        let isForPrevious = self.nodes[index].incarnation?.node.hasAdoptedCurrent == false
+        do {
+            try FrameEncoder.encode(.peer(self.misquoted(message)), forPreviousRelease: isForPrevious, into: &bytes)
+        } catch {
             throw Violation("wire", "node \(index) created a message that cannot be encoded: \(error)")
         }
+        // The previous release has no form for this message.
+        guard bytes.readableBytes > 0 else { return }
         self.trace?.onMessage(message, from: index, to: target, hasArrived: false)
         self.tally?.add(message, from: index, to: target)
         if self.messageFilter?.intercepts(message, from: self.nodes[index], to: self.nodes[target]) ?? false { return }
@@ -46,7 +51,7 @@ extension SimWorld {
         self.withhold(message, from: index, to: target)
         self.spreadCut(message)
         self.resumeEarly(message, from: index, to: node)
-        if case .published = message, self.plan.keepsPublishOrder {
+        if case .redis = message, self.plan.keepsPublishOrder {
             let last = self.lastArrivals[index * self.nodes.count + target]
             self.arrivals = self.arrivals.map { max($0, last) }
         }
@@ -83,9 +88,8 @@ extension SimWorld {
         if self.plan.batchesMessages, message.mayBeBatched {
             return try self.deliverBatch(beginningWith: message, from: from, to: to, connection: connection)
         }
-        if case .published(let channel, let text) = message {
-            return self.nodes[to].incarnation?.redis?.service.receive(text, on: channel, from: self.nodes[from].id)
-                ?? ()
+        if case .redis(let message) = message {
+            return self.nodes[to].incarnation?.redis?.service.receive(message, from: self.nodes[from].id) ?? ()
         }
         if case .replicate(let tag, let name, let record, _, _) = message, tag == 0 {
             self.nodes[to].disk.noteRepair(record, of: name)

@@ -5,7 +5,7 @@ package import GyreMessages
 import GyreNode
 package import GyreRedis
 package import GyreStorage
-package import NIOCore
+import NIOCore
 
 /// A simulated cluster for tests of Redis commands. It runs in virtual time, and has only the faults that a test
 /// injects.
@@ -139,15 +139,14 @@ package final class RedisCluster {
     package var peerBytes: Int { self.world.told?.peerBytes ?? 0 }
     /// The requests that the Redis layers have sent to their nodes since the last call, with their times.
     package func takeRequests() -> [(at: Instant, request: ClientRequest)] { self.world.told?.requests.takeAll() ?? [] }
-    /// The pub/sub messages that the Redis layers have sent to other nodes since the last call.
-    package func takePublished() -> [(node: Int, channel: ByteBuffer, message: ByteBuffer)] {
-        self.world.told?.published.takeAll() ?? []
+    /// The messages that the Redis layers have sent to other nodes since the last call.
+    package func takeRedisMessages() -> [(node: Int, message: RedisMessage)] {
+        self.world.told?.redisMessages.takeAll() ?? []
     }
-    /// Delivers a pub/sub message to a node as if `sender` had sent it. The default sender is the node with the next
-    /// index.
-    package func receive(_ message: ByteBuffer, on channel: ByteBuffer, at node: Int, from sender: Int? = nil) {
+    /// Delivers a message to a node as if `sender` had sent it. The default sender is the node with the next index.
+    package func receive(_ message: RedisMessage, at node: Int, from sender: Int? = nil) {
         let sender = sender ?? (node + 1) % self.world.nodes.count
-        self.host(node).service.receive(message, on: channel, from: self.id(of: sender))
+        self.host(node).service.receive(message, from: self.id(of: sender))
     }
 
     /// The identity of a node.

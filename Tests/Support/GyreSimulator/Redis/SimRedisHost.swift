@@ -252,12 +252,12 @@ final class SimRedisHost: RedisHost {
         return { isCancelled = true }
     }
 
-    func send(_ message: ByteBuffer, on channel: ByteBuffer, to node: NodeID?) {
-        self.world.told?.published.append((self.machine.index, channel, message))
+    func send(_ message: RedisMessage, to node: NodeID?) {
+        self.world.told?.redisMessages.append((self.machine.index, message))
         let candidates = node.map { [$0] } ?? self.peers.map(\.id)
         for peer in candidates where self.hasLink(to: peer) {
             self.later { () throws(Violation) in
-                try self.world.send(.published(channel: channel, message: message), from: self.machine.index, to: peer)
+                try self.world.send(.redis(message), from: self.machine.index, to: peer)
             }
         }
     }

@@ -61,7 +61,7 @@ struct CopyTrial {
     /// Runs commands in the region that was copied, and waits until all regions have the result.
     private func write(_ commands: [String]) throws(Violation) {
         let replies = try self.regions.ask(commands, in: self.victim)
-        guard !replies.contains("-"), case .inquired = try self.regions.ask(.regionBarrier, in: self.victim) else {
+        guard !replies.contains("-"), case .done = try self.regions.ask(.admin(.regionBarrier), in: self.victim) else {
             throw Violation("copies", "writes did not reach all regions: \(replies)")
         }
     }

@@ -94,7 +94,7 @@ package final class LinkedRegions {
         let seed = world.witness ?? world.nodes[0]
         let change = RegionChange(
             region: world.plan.regions.name, seeds: [seed.address.description], isForced: merges, home: home)
-        return try self.ask(change.request, in: asked)
+        return try self.ask(.admin(.changeRegions(change)), in: asked)
     }
 
     /// Sends a request to the first running node of a region.

@@ -201,7 +201,7 @@ final class RegionRun {
         guard self.worlds.allSatisfy({ $0.members.count >= $0.plan.writes(at: $0.replicas) }) else { return }
         // Periodic anti-entropy is still off, so the barrier passes only if the nodes have started the necessary
         // comparisons on demand.
-        guard case .inquired = try regions.ask(.regionBarrier, in: 0) else {
+        guard case .done = try regions.ask(.admin(.regionBarrier), in: 0) else {
             throw Violation(
                 "INV 28",
                 "the barrier across regions did not complete after the faults ended: "

@@ -39,7 +39,7 @@ struct Told {
     /// The requests that the Redis layers sent to their nodes. `published` lists the pub/sub messages between Redis
     /// layers.
     var requests: [(at: Instant, request: ClientRequest)] = []
-    var published: [(node: Int, channel: ByteBuffer, message: ByteBuffer)] = []
+    var redisMessages: [(node: Int, message: RedisMessage)] = []
     /// The clock events that nodes reported.
     var clockEvents: [(node: Int, event: NodeEvent)] = []
     /// The total size of all frames that nodes have received.
@@ -242,7 +242,7 @@ struct ScenarioStage {
             guard let siblings = try? Siblings(encoded: record) else { return }
             self.contexts[name, default: [:]][key] = siblings.context
         case .status, .location, .explained, .repairing, .buckets, .ring, .listed, .cut, .moment, .cleared,
-            .access, .inquired, .operated, .failed, nil:
+            .access, .inquired, .takeoverView, .done, .operated, .failed, nil:
             break
         }
     }

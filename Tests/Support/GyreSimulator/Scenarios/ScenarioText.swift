@@ -28,6 +28,7 @@ enum ScenarioText {
                 + "repaired \(counts.keysRepaired), failed \(counts.failed)\(missing)\(isOver ? ", over" : "")"
         case .ring(let report): return "under way since version \(report.state.version)"
         case .status, .location, .explained, .buckets, .listed, .cut, .moment, .cleared, .access, .inquired,
+            .takeoverView, .done,
             .operated:
             return "an answer of another kind"
         case nil: return "no answer" + (isWrite ? "; it may have happened" : "")
@@ -53,7 +54,7 @@ enum ScenarioText {
         case .unavailable(let needed, let got): "unavailable: needed \(needed), got \(got)\(never)"
         case .unknown(let needed, let got): "unknown: needed \(needed), got \(got)\(perhaps)"
         case .timeout: "timed out\(perhaps)"
-        case .tooLarge(let limit): "refused: over the limit of \(limit)\(never)"
+        case .tooLarge(_, let limit): "refused: over the limit of \(limit)\(never)"
         case .overloaded: "overloaded\(never)"
         case .badRequest(let reason): "refused: \(reason)"
         case .notMember: "refused: not yet a member\(never)"

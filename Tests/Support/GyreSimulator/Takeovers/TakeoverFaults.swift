@@ -67,9 +67,9 @@ struct TakeoverFaults {
             // The other node would release a lock that it has not requested.
             if case .lock = message { return nil }
             return message
-        case (.awaitAllMembers, .forwarded(let tag, .status(var report))) where from == roles.other:
-            report.counters.append(NodeStatus.Counter(name: "takeover_stored_\(world.nodes[to].id)", value: .max))
-            return .forwarded(tag: tag, .status(report))
+        case (.awaitAllMembers, .forwarded(let tag, .takeoverView(var view))) where from == roles.other:
+            view.storedVersions[world.nodes[to].id] = .max
+            return .forwarded(tag: tag, .takeoverView(view))
         case (.compareAgain, .exchanged(let tag, let step, .inners)) where to == roles.new:
             return .exchanged(tag: tag, step: step, .same)
         default:

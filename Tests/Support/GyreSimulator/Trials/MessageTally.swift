@@ -31,7 +31,7 @@ struct MessageTally: Sendable {
             case .lock: self = .lock
             case .transaction: self = .transaction
             case .list, .listed: self = .listing
-            case .published: self = .publish
+            case .redis: self = .publish
             case .tombstones: self = .tombstones
             case .membership, .ring: self = .membership
             case .clocks, .clockProbe: self = .clocks

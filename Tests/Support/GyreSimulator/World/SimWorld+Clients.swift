@@ -176,7 +176,7 @@ extension SimWorld {
             }
         case .moment(let moment): if self.beginClearing(moment, index) { return }
         case .cleared(let page): if try self.take(page, index) { return }
-        case .status, .location, .explained, .repairing, .ring, .cut, .inquired, .operated: break
+        case .status, .location, .explained, .repairing, .ring, .cut, .inquired, .takeoverView, .done, .operated: break
         }
         self.finish(index)
     }
