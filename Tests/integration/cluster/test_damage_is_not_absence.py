@@ -23,7 +23,6 @@ from store_damage import (
     problem,
     small_values,
     store,
-    total,
     wait_until_connected,
 )
 
