@@ -199,7 +199,7 @@ let package = Package(
             "GyreReports",
             [
                 "GyreBase", "GyreCausality", "GyreMembership", "GyreMessages", "GyreClient", "GyreAdmin",
-                "GyreSystem", nioCore,
+                "GyreExecutor", "GyreSystem", nioCore,
             ]
         ),
         module(

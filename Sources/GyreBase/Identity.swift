@@ -49,6 +49,11 @@ public struct NodeID: Codable, Hashable, Comparable, Sendable, CustomStringConve
 
 /// `value` as sixteen lower-case hexadecimal digits.
 public func hexadecimal(_ value: UInt64) -> String {
-    let digits = String(value, radix: 16)
-    return String(repeating: "0", count: 16 - digits.utf8.count) + digits
+    String(unsafeUninitializedCapacity: 16) { digits in
+        for place in 0..<16 {
+            let digit = UInt8(truncatingIfNeeded: value >> (60 - 4 * place)) & 0xF
+            digits[place] = digit + (digit < 10 ? UInt8(ascii: "0") : UInt8(ascii: "a") - 10)
+        }
+        return 16
+    }
 }

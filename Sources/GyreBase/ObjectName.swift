@@ -57,8 +57,26 @@ public struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConve
         guard (1...Self.keyBytesMax).contains(key.readableBytes) else {
             throw .key(bytes: key.readableBytes, bytesMax: Self.keyBytesMax)
         }
-        self.parts = Parts(bucket, key)
-        self.token = Token(bucket: bucket, key: key)
+        self.init(Parts(bucket, key), token: Token(bucket: bucket, key: key))
+    }
+
+    private init(_ parts: Parts, token: Token) {
+        self.parts = parts
+        self.token = token
+    }
+
+    /// Whether the object is in an `OrderedBucket`.
+    public var isOrdered: Bool { OrderedBucket.isName(self.parts.bucket) }
+
+    /// The name with the token that it had before there were ordered buckets. Only migrations and the reader of backups
+    /// may use it.
+    public var withEarlierToken: ObjectName {
+        ObjectName(self.parts, token: Token(rawValue: StableHash.xxh3(self.key, seed: StableHash.xxh3(self.bucket))))
+    }
+
+    /// The inverse of `withEarlierToken`.
+    public var current: ObjectName {
+        self.isOrdered ? ObjectName(self.parts, token: Token(bucket: self.bucket, key: self.key)) : self
     }
 
     /// Used in test and simulator reports.
@@ -100,10 +118,12 @@ public struct ObjectName: Hashable, Comparable, Sendable, CustomDebugStringConve
     public init(decoding reader: inout ByteReader) throws(DecodeError) {
         let bucket = try reader.readCounted(bytesMax: Self.bucketBytesMax)
         let seed = reader.xxh3(ofLast: bucket.readableBytes)
+        let isOrdered = OrderedBucket.isName(reader.bytes(ofLast: bucket.readableBytes))
         let key = try reader.readCounted(bytesMax: Self.keyBytesMax)
         guard bucket.readableBytes > 0, key.readableBytes > 0 else { throw .invalid(field: "object name") }
         self.parts = Parts(bucket, key)
-        self.token = Token(rawValue: reader.xxh3(ofLast: key.readableBytes, seed: seed))
+        let hash = reader.xxh3(ofLast: key.readableBytes, seed: seed)
+        self.token = isOrdered ? OrderedBucket.token(of: key, in: bucket, keyHash: hash) : Token(rawValue: hash)
     }
 }
 

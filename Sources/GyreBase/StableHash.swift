@@ -33,9 +33,13 @@ public enum StableHash {
 }
 
 extension Token {
-    /// Computes the token of an object: XXH3 of the key, seeded with XXH3 of the bucket.
+    /// Computes the token of an object: XXH3 of the key, seeded with XXH3 of the bucket. In an `OrderedBucket`, the
+    /// top bits come from the key's group instead.
     public init(bucket: ByteBuffer, key: ByteBuffer) {
-        self.init(rawValue: StableHash.xxh3(key, seed: StableHash.xxh3(bucket)))
+        let hash = StableHash.xxh3(key, seed: StableHash.xxh3(bucket))
+        self =
+            OrderedBucket.isName(bucket)
+            ? OrderedBucket.token(of: key, in: bucket, keyHash: hash) : Token(rawValue: hash)
     }
 }
 

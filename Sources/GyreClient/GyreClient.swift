@@ -1,5 +1,5 @@
 package import GyreBase
-import GyreCausality
+package import GyreCausality
 import GyreExecutor
 import GyreMembership
 package import GyreMessages
@@ -248,7 +248,7 @@ public final class GyreClient: Sendable {
         try await self.perform { client, completion in
             let operation = RoutedOperation(
                 request: request, deadline: time.deadline, timeout: time.timeout, completion: completion)
-            operation.routingName = name
+            if let name { operation.routingName = name }
             return client.submit(operation)
         }
     }
@@ -335,7 +335,7 @@ public final class GyreClient: Sendable {
     }
 
     /// Builds the metadata that is stored with a value. Throws if it is reserved or exceeds a size limit.
-    static func metadata(_ contentType: String, _ fields: [UserMetadata]) throws(GyreError) -> VersionMetadata {
+    package static func metadata(_ contentType: String, _ fields: [UserMetadata]) throws(GyreError) -> VersionMetadata {
         let metadata: VersionMetadata
         do throws(DecodeError) {
             metadata = try VersionMetadata(
@@ -364,7 +364,8 @@ public final class GyreClient: Sendable {
         }
     }
 
-    private static func found(
+    /// The context and the versions in the response to a get.
+    package static func found(
         _ response: ClientResponse
     ) throws(GyreError) -> (context: VersionVector, versions: [Version]) {
         switch response {
@@ -374,7 +375,7 @@ public final class GyreClient: Sendable {
             }
             return (siblings.context, siblings.versions)
         case .notFound(let context): return (context, [])
-        case .stored, .status, .location, .explained, .repairing, .buckets, .ring, .listed, .cut, .moment,
+        case .stored, .status, .location, .explained, .repairing, .buckets, .ring, .listed, .queried, .cut, .moment,
             .cleared, .access, .inquired, .operated, .takeoverView, .done, .failed:
             throw Self.unexpectedResponse
         }

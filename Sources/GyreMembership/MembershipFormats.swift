@@ -5,6 +5,7 @@ extension MemberRecord {
     private static let formatLabel = "format"
     private static let diskFormatLabel = "disk"
     private static let holdFormatLabel = "hold-format"
+    private static let convertingLabel = "converting"
     private static let noClusterIDLabel = "no-cluster-id"
 
     // A stored record keeps the labels of the version that its node last ran, which may be any earlier one.
@@ -27,6 +28,16 @@ extension MemberRecord {
         set {
             self.labels.removeAll { $0.name == Self.holdFormatLabel }
             if newValue { self.labels.append(MemberLabel(name: Self.holdFormatLabel, value: "yes")) }
+            self.labels.sort()
+        }
+    }
+
+    /// Whether the node has hints into which its upgrade has converted the keys of an ordered bucket.
+    public var isConverting: Bool {
+        get { self.labels.contains { $0.name == Self.convertingLabel } }
+        set {
+            self.labels.removeAll { $0.name == Self.convertingLabel }
+            if newValue { self.labels.append(MemberLabel(name: Self.convertingLabel, value: "yes")) }
             self.labels.sort()
         }
     }
@@ -62,6 +73,8 @@ extension Membership {
     /// Whether the program of every member reads the current format.
     public var allMembersReadCurrent: Bool { self.allMembers { $0.format >= .current } }
 
+    public var isAnyMemberConverting: Bool { !self.allMembers { !$0.isConverting } }
+
     /// Whether this node may be the first to adopt the current format: all members read it and are up, and none has
     /// `holdsFormat` set.
     ///
@@ -90,6 +103,13 @@ extension Membership {
     public mutating func holdFormat(_ holds: Bool, into effects: inout [MembershipEffect]) {
         guard self.me.holdsFormat != holds else { return }
         self.me.holdsFormat = holds
+        self.raiseLocalRecord()
+        self.finish(into: &effects)
+    }
+
+    /// Clears `isConverting` in this node's record, and gossips the change.
+    public mutating func endConversion(into effects: inout [MembershipEffect]) {
+        self.me.isConverting = false
         self.raiseLocalRecord()
         self.finish(into: &effects)
     }

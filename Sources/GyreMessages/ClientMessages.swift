@@ -42,6 +42,8 @@ public enum ClientResponse: Hashable, Sendable {
     indirect case ring(RingReport)
     /// The answer to `list`.
     indirect case listed(ListedNames)
+    /// The answer to `query`.
+    indirect case queried(QueryAnswer)
     /// The answer to `cut`.
     indirect case cut(CutResponse)
     /// The answer to `moment`.

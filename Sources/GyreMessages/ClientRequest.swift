@@ -242,7 +242,7 @@ public indirect enum WriteRequest: Hashable, Sendable {
     }
 }
 
-/// A request other than a read, a write or a listing.
+/// A request other than a read, a write, a listing or a query.
 ///
 /// The cases up to `strictRedis` are the inputs of `Node` for administrative commands. Clients send those as questions,
 /// in `inquire`.
@@ -311,6 +311,8 @@ public enum ClientRequest: Hashable, Sendable {
     indirect case get(GetRequest)
     /// List one page of the keys of a bucket, or of the buckets that have keys.
     indirect case list(ListRequest)
+    /// Read one page of a range of keys.
+    indirect case query(QueryRequest)
     /// Any other request.
     indirect case admin(AdminRequest)
 
@@ -338,7 +340,7 @@ public enum ClientRequest: Hashable, Sendable {
         case .write(let write): write.name
         case .get(let get): get.name
         case .admin(.operate(let request)): request.name
-        case .list, .admin: nil
+        case .list, .query, .admin: nil
         }
     }
 
@@ -360,7 +362,7 @@ public enum ClientRequest: Hashable, Sendable {
         case .write(.put(let put)): put.value.readableBytes
         case .admin(.transact(let commit)): commit.bytes
         case .admin(.operate(let request)): request.bytes
-        case .write(.delete), .get, .list, .admin: 0
+        case .write(.delete), .get, .list, .query, .admin: 0
         }
     }
     /// The transaction that the request commits, if any.

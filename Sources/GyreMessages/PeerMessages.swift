@@ -126,6 +126,10 @@ public enum PeerMessage: Hashable, Sendable {
     indirect case list(tag: UInt64, ListQuestion)
     /// The answer to `list`.
     indirect case listed(tag: UInt64, ListAnswer)
+    /// Read entries of a sorted index. Answered by `indexScanned`.
+    indirect case scanIndex(tag: UInt64, IndexQuestion)
+    /// The answer to `scanIndex`.
+    indirect case indexScanned(tag: UInt64, IndexAnswer)
     /// A message about an attempt at a consistent cut. The coordinator numbers the attempts.
     indirect case cut(attempt: UInt64, CutMessage)
     /// Wraps a message with the trace context of the client request that caused it. The inner message must have a

@@ -15,6 +15,7 @@ extension Node {
             try self.checkRegionInvariants()
             try self.cuts.checkInvariants()
             try self.handoff.checkInvariants()
+            try self.queries.checkInvariants()
             try self.repairs.checkInvariants()
             try self.trees.checkInvariants()
             try self.gaps.checkInvariants()

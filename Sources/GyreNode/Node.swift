@@ -58,6 +58,11 @@ public struct Node: ~Copyable {
     var forwards: SlotTable<ForwardOperation>
     var forwarding = ForwardingState()
     var lists: SlotTable<ListOperation>
+    let queries: Queries<Node>
+    /// The tags of the queries that continue at the end of the step.
+    var readyQueries: [UInt64] = []
+    /// Whether the conditions for using ordered buckets were met once, after which they stay met.
+    var hasUsedOrderedBuckets = false
     var explains: SlotTable<ExplainOperation>
     var inspections: SlotTable<InspectOperation>
     var locks: LockTable
@@ -143,8 +148,7 @@ public struct Node: ~Copyable {
         }
         let open = try Self.openTransactions(of: recovered)
         let regionDocument = try RegionDocument(recovered.regions, region: options.regions.name)
-        let me = me.publishingWrites(of: options.quorum)
-            .describing(recovered, holdsFormat: options.holdsFormat, hasClusterID: clusterID != nil)
+        let me = me.describing(recovered, options, hasClusterID: clusterID != nil)
         self.options = options
         self.now = now
         self.me = me.node
@@ -174,6 +178,7 @@ public struct Node: ~Copyable {
         self.readRounds = SlotTable(kind: .get, incarnation: ~incarnation)
         self.forwards = SlotTable(kind: .forward, incarnation: incarnation)
         self.lists = SlotTable(kind: .list, incarnation: incarnation)
+        self.queries = Queries(incarnation: ~incarnation)
         self.explains = SlotTable(kind: .explain, incarnation: incarnation)
         self.inspections = SlotTable(kind: .inspection, incarnation: incarnation)
         self.clears = SlotTable(kind: .clear, incarnation: incarnation)
@@ -350,8 +355,9 @@ public struct Node: ~Copyable {
             if !self.locks.writes.isEmpty { self.endLockedWrites() }
             if !self.clearAnswers.isEmpty { self.continueClears() }
             if !self.ballots.deferred.isEmpty { self.continueBallots() }
+            if !self.readyQueries.isEmpty { self.resumeQueries() }
         } while self.transactions.hasWork || !self.ballots.deferred.isEmpty || !self.locks.writes.isEmpty
-            || !self.clearAnswers.isEmpty || !self.forwarding.released.isEmpty
+            || !self.clearAnswers.isEmpty || !self.forwarding.released.isEmpty || !self.readyQueries.isEmpty
         if self.draining { self.noticeDrained() }
     }
 
@@ -393,6 +399,7 @@ public struct Node: ~Copyable {
         self.gossipAccess(random: &random)
         self.continueRing(random: &random)
         self.adoptCurrentFormatIfAllowed()
+        self.continueConversion()
         self.continueTransactions(random: &random)
         self.collectExpired()
         self.noticeExpired()
@@ -422,6 +429,8 @@ public struct Node: ~Copyable {
         case .lock(let tag): self.locks.writes.append((tag, response))
         case .clear(let tag, let place):
             self.clearAnswers.append(ClearAnswer(tag: tag, place: place, response: response))
+        case .query(let tag, let place):
+            if self.queries.onRead(response, tag, place: place) { self.resumeQueryLater(tag) }
         case .region(let tag, let place): self.onInboxAnswer(tag, place, response)
         case .survey(let number): self.regions.connections[number]?.survey?.onResponse(response)
         case .setQueue(let number): self.ballots.deferred.append(.batchEnded(number, response))

@@ -43,6 +43,8 @@ public struct NodeOptions: Sendable {
     /// The limit on bytes waiting for the disk, so that a stalled disk cannot exhaust memory. It applies separately to
     /// records from other coordinators and to local puts that have timed out. Further writes are refused as overloaded.
     public var recordBytesMax = 256 << 20
+    /// The memory for the rows and the gets of all queries. One row is always allowed, whatever its size.
+    public var queryBytesMax = 64 << 20
     /// The longest timeout that a request may specify.
     public var timeoutMost = TimeSpan.seconds(60)
     /// A coordinated request that takes at least this long is reported in an event. Nil disables the reports.

@@ -84,7 +84,7 @@ public protocol RedisHost: Store {
 
 /// The kind of a request in metrics.
 public enum OperationKind: Int, CaseIterable, Sendable {
-    case put, get, delete, other
+    case put, get, delete, query, other
 }
 
 /// The connection to one client, over a real or a simulated socket.

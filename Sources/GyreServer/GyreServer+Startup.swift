@@ -104,6 +104,7 @@ extension GyreServer {
             if let presence = try await Self.checkIdentity(options, directory, tls, loop, log), !directory.isBehind {
                 try Self.note(RingNumbers(options, directory), in: directory)
                 try Migration.finish(directory, options, log)
+                if try await Migration.convertOrderedKeys(in: directory, options, tls, on: loop, log) { continue }
                 return (directory, presence)
             }
             let known = directory.engine.recovered.members.flatMap(MembersDocument.decoded) ?? []

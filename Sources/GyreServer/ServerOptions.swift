@@ -261,6 +261,7 @@ package struct ServerOptions: Sendable {
         options.partitionCount = self.partitionCount
         options.valueBytesMax = self.valueBytesMax
         options.inFlightMax = self.inFlightMax
+        options.queryBytesMax = (self.memoryMax ?? SystemMemory.share) / 8
         options.isSloppy = self.isSloppy
         options.isRedisStrict = self.isRedisStrict
         options.tune(

@@ -8,7 +8,7 @@ public import NIOCore
 /// A power failure keeps a prefix of the staged batches, as a log does. The engine is deterministic.
 public struct MemoryEngine: Sendable {
     /// The records, encoded as they would be on disk.
-    private var durable: [RecordPlace: ByteBuffer] = [:]
+    private(set) var durable: [RecordPlace: ByteBuffer] = [:]
     private var ceiling: UInt64 = 1
     private var documents: [StorageRequest.Document: ByteBuffer] = [:]
     private var treeLog = TreeLog(epoch: 1, isStoreEmpty: true)
@@ -19,11 +19,14 @@ public struct MemoryEngine: Sendable {
     private var log = ChangeLog(LogExtent())
     private var logEntries: [UInt64: ByteBuffer] = [:]
     private var totals = StoreTotals()
+    /// The objects whose index entries damage has taken. An ordered listing restores them.
+    private(set) var lostEntries: Set<ObjectName> = []
+    private var hasLostEntries = false
     private var views: [UInt64: MemoryView] = [:]
 
     /// The batches since the last `sync`. `overlay` has the newest staged record of each place (nil if removed).
     private var staged: [Batch] = []
-    private var overlay: [RecordPlace: ObjectRecord?] = [:]
+    private(set) var overlay: [RecordPlace: ObjectRecord?] = [:]
     private var stagedTotals = StoreTotals()
     /// One entry for each batch that was published since the last `sync`.
     private var published: [Undo] = []
@@ -140,6 +143,7 @@ public struct MemoryEngine: Sendable {
         state.hints = self.totals.hints.backlogs
         state.holdsObjects = self.totals.objects != ObjectCounts() || !state.gaps.ranges.isEmpty
         state.changes = self.totals.log
+        state.hasEndings = !self.hasLostEntries || self.documents[.endings] != nil
         state.suspects = state.gaps.salvages.isEmpty ? [] : self.suspects
         _ = TreeLog(recovering: &state.trees, from: self.treeRecords)
         state.transactions = self.transactions.sorted {
@@ -166,6 +170,13 @@ public struct MemoryEngine: Sendable {
     public mutating func loseTrees() {
         self.treeRecords = [:]
         self.resumeTreeLog()
+    }
+
+    /// Discards the index entries of all objects, as a salvage can. The engine must be idle.
+    public mutating func loseIndexEntries() {
+        self.lostEntries = Set(self.places(of: nil).map(\.name))
+        self.hasLostEntries = true
+        self.documents[.endings] = nil
     }
 
     /// Replaces a document of an idle engine, as a salvage does.
@@ -251,7 +262,7 @@ public struct MemoryEngine: Sendable {
         self.totals.hints.backlogs.reduce(into: self.places(of: nil)) { $0 += self.places(of: $1.target) }
     }
 
-    private func places(of target: NodeID?) -> [RecordPlace] {
+    func places(of target: NodeID?) -> [RecordPlace] {
         self.durable.keys.filter { $0.target == target }.sorted { $0.name < $1.name }
     }
 
@@ -290,7 +301,11 @@ public struct MemoryEngine: Sendable {
             if case .open = request { self.views[number] = MemoryView(self.durable, self.transactions) }
             if case .close = request { self.views[number] = nil }
             return .viewed(self.views[number]?.outcome(of: request) ?? .closed)
-        case .list(_, let range): return .listed(self.list(range))
+        case .list(_, let range):
+            let page = self.list(range)
+            if range.isOrdered { self.lostEntries.subtract(page.entries.map(\.name)) }
+            return .listed(page)
+        case .index(_, let range, let countMax): return .indexed(self.entries(in: range, countMax: countMax))
         case .endings(_, let range): return .listed(self.endings(range))
         case .lease(_, let ceiling):
             changes.ceiling = max(changes.ceiling ?? 0, ceiling)
@@ -362,6 +377,7 @@ public struct MemoryEngine: Sendable {
         changes.records.append((place, nil))
         changes.writes += 1
         self.overlay[place] = .some(nil)
+        self.lostEntries.remove(name)
         return true
     }
 
@@ -369,58 +385,6 @@ public struct MemoryEngine: Sendable {
         let stored = self.storedRecord(place)
         if case .corrupt = stored { self.figures.corruptRecords += 1 }
         return RecordRules.read(stored, depth: depth)
-    }
-
-    /// Lists the objects in a range. An ordered listing includes staged records, because it must see all earlier
-    /// writes.
-    private func list(_ range: ObjectRange) -> ObjectPage {
-        var places = self.places(of: nil)
-        if range.isOrdered {
-            for (place, record) in self.overlay where place.target == nil && record != nil && self.durable[place] == nil
-            {
-                places.append(place)
-            }
-            places.sort { $0.name < $1.name }
-        }
-        let wanted = places.filter { place in
-            range.runs.contains { $0.contains(place.name.token) }
-                && range.after.map { $0 < place.name } ?? true
-        }
-        let stored = wanted.map { place -> (ObjectName, StoredRecord) in
-            guard range.isOrdered, let record = self.overlay[place] else {
-                return (place.name, self.storedRecord(place))
-            }
-            return (place.name, record.map(StoredRecord.present) ?? .absent)
-        }
-        return ObjectPage(
-            stored, range.countMax, range.bytesMax, range.shape, overBefore: range.overBefore,
-            readBytesMax: range.readBytesMax)
-    }
-
-    /// Lists tombstones or expired objects by a full scan. It includes staged records, as the reply waits for the sync.
-    private func endings(_ range: EndingRange) -> ObjectPage {
-        var found: [(ending: Ending, name: ObjectName, stored: StoredRecord)] = []
-        var behind: [(ending: Ending, name: ObjectName)] = []
-        func look(_ name: ObjectName, _ stored: StoredRecord) {
-            guard case .present(let record) = stored else { return }
-            let own = range.isOfTombstones && Siblings.hideNumbers(record.body) ? .deleted : Ending(of: record)
-            for case let ending? in [own, Ending(ofFieldsIn: record)] {
-                if range.contains(name, ending) { return found.append((ending, name, stored)) }
-                guard case .passed(let place, _, _) = range, place.isReached(by: name, ending) else { continue }
-                behind.append((ending, name))
-            }
-        }
-        for place in self.durable.keys where place.target == nil && self.overlay[place] == nil {
-            look(place.name, self.storedRecord(place))
-        }
-        for (place, record) in self.overlay where place.target == nil {
-            if let record { look(place.name, .present(record)) }
-        }
-        found.sort { ($0.ending, $0.name) < ($1.ending, $1.name) }
-        var page = ObjectPage(found.map { ($0.name, $0.stored) }, range.countMax, .max, range.shape)
-        page.nextEnding = behind.min { $0 < $1 }.map { EndingPlace($0.ending, $0.name) }
-        if let next = page.next { page.nextEnding = EndingPlace(found[page.entries.count].ending, next) }
-        return page
     }
 
     private mutating func current(_ place: RecordPlace) -> StoredRecord {
@@ -450,6 +414,7 @@ public struct MemoryEngine: Sendable {
             self.stagedTotals.hints.replace(target, old: old, new: new, at: wall)
         } else {
             self.stagedTotals.objects.replace(current, with: record)
+            if !Footprint(record).isLive { self.lostEntries.remove(place.name) }
         }
         changes.records.append((place, value))
         changes.writes += 1

@@ -48,8 +48,9 @@ public struct RecoveredState: Sendable {
     public var mustRestoreRing = false
     /// Whether the rebuild of a lost disk has finished (the document `refilled`).
     public var isRefilled = false
-    /// Whether the index of tombstones and expiries (`Ending`) is complete. After a salvage, and in a store from an
-    /// older program, ordered listings of all objects build the index. The node then writes the document `endings`.
+    /// Whether the index of tombstones and expiries (`Ending`) and the sorted indexes are complete. After a salvage, and
+    /// in a store from an older program, ordered listings of all objects build them. The node then writes the document
+    /// `endings`.
     public var hasEndings = true
     /// Whether there are objects or tombstones.
     public var holdsObjects = false

@@ -24,6 +24,8 @@ public enum StorageTable: UInt8, Sendable {
     case changes = 0x08
     /// The changes since the checkpoint of the Merkle trees: one record per commit.
     case treeLog = 0x09
+    /// The entries of the sorted indexes (`SortedIndex`).
+    case indexes = 0x0A
 }
 
 /// The storage key of a record: table, token (8 bytes, big-endian), bucket length (1 byte), bucket, key.

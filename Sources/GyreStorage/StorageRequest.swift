@@ -126,6 +126,9 @@ public enum StorageRequest: Sendable {
     /// thread executes this request, so everything in the reply is synced under any `durability`. Replies as for
     /// `list`, with names and digests.
     indirect case endings(StorageTag, EndingRange)
+    /// Reads the first entries of a range in a sorted index. Replies: `indexed`, or `refused(.corrupt)` if the scan
+    /// meets a damaged block.
+    indirect case index(StorageTag, IndexRange, countMax: Int)
     /// Removes objects that this node has handed over to their new owners. Each is removed only if it still has the
     /// given digest, or is corrupt and the digest is nil. Reply: `removed`.
     indirect case remove(StorageTag, [(name: ObjectName, digest: RecordDigest?)])
@@ -179,7 +182,7 @@ public enum StorageRequest: Sendable {
         case .read(let tag, _, _), .update(let tag, _, _), .merge(let tag, _, _, _, _, _), .heal(let tag, _, _),
             .lease(let tag, _), .keep(let tag, _, _), .figures(let tag), .hint(let tag, _), .list(let tag, _),
             .collect(let tag, _, _, _, _), .checkpoint(let tag, _), .remove(let tag, _), .endings(let tag, _),
-            .transactions(let tag, _), .changes(let tag, _), .view(let tag, _, _):
+            .transactions(let tag, _), .changes(let tag, _), .view(let tag, _, _), .index(let tag, _, _):
             tag
         }
     }
@@ -187,7 +190,7 @@ public enum StorageRequest: Sendable {
     /// Whether the request is read-only. Such requests may overtake others and run on another thread.
     public var isRead: Bool {
         switch self {
-        case .read, .figures, .changes(_, .read), .view: true
+        case .read, .figures, .changes(_, .read), .view, .index: true
         case .update, .merge, .heal, .lease, .keep, .collect, .checkpoint, .remove, .endings, .transactions, .changes:
             false
         case .hint(_, let request): request.isRead
@@ -202,7 +205,7 @@ public enum StorageRequest: Sendable {
         case .merge(_, _, _, let kind, _, _): kind == .background
         case .list(_, let range): range.isOrdered || !range.shape.isOfHeads
         case .remove, .collect, .endings, .checkpoint: true
-        case .read, .update, .heal, .lease, .keep, .figures, .hint, .transactions, .changes, .view: false
+        case .read, .update, .heal, .lease, .keep, .figures, .hint, .transactions, .changes, .view, .index: false
         }
     }
 
@@ -216,7 +219,7 @@ public enum StorageRequest: Sendable {
         switch self {
         case .list, .remove, .endings: true
         case .read, .update, .merge, .heal, .lease, .keep, .figures, .checkpoint, .hint, .collect, .transactions,
-            .changes, .view:
+            .changes, .view, .index:
             false
         }
     }
@@ -367,6 +370,8 @@ public enum StorageOutcome: Sendable {
     case merged(RecordDigest, clash: Bool, change: RecordChange?)
     /// Objects or hints in storage order.
     indirect case listed(ObjectPage)
+    /// Entries of a sorted index.
+    indirect case indexed(IndexPage)
     /// The drop is durable. `wasDropped` is false if the hint did not exist, or was kept because it had changed.
     /// `backlog` describes the target's remaining hints.
     indirect case dropped(backlog: HintBacklog, wasDropped: Bool)

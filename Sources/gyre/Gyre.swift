@@ -64,7 +64,7 @@ struct Gyre: AsyncParsableCommand {
                 name: "Data",
                 subcommands: [
                     PutCommand.self, GetCommand.self, DeleteCommand.self, IncrementCommand.self, CollectionCommand.self,
-                    KeysCommand.self, WatchCommand.self, BucketCommand.self,
+                    KeysCommand.self, QueryCommand.self, BatchCommand.self, WatchCommand.self, BucketCommand.self,
                 ]),
             CommandGroup(
                 name: "Monitoring",

@@ -45,7 +45,7 @@ enum Arrows {
         "GyreMetrics": words("CoreMetrics").union(platform),
         "GyreTracing": words("GyreBase Tracing ServiceLifecycle").union(platform),
         "GyreReports": words(
-            "GyreBase GyreCausality GyreMembership GyreMessages GyreClient GyreAdmin GyreSystem NIOCore FoundationEssentials"
+            "GyreBase GyreCausality GyreMembership GyreMessages GyreClient GyreExecutor GyreAdmin GyreSystem NIOCore FoundationEssentials"
         ),
         "GyreBackup": words(
             "GyreBase GyreCausality GyreBackupCut GyreRing GyreMembership GyreMerkle GyreMessages GyreStorage GyreClient GyreExecutor GyreReports GyreAdmin GyreS3 GyreSystem NIOCore"

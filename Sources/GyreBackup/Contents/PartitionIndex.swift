@@ -89,7 +89,8 @@ struct PartitionIndex: Sendable {
     /// "GYRB".
     private static let magic: UInt32 = 0x4759_5242
     private static let version: UInt8 = 4
-    /// The version in which each value also has its expiry. Other indexes keep `version`, which 0.26.0 can read.
+    /// The version in which each value also has its expiry, and ordered buckets have their own tokens. Other indexes
+    /// keep `version`, which 0.26.0 can read.
     private static let versionWithExpiries: UInt8 = 5
     /// The index versions used by backup formats 1 to 6, in which each index has its own file. They all have the same
     /// layout.
@@ -112,10 +113,13 @@ struct PartitionIndex: Sendable {
         self.partition = partition
     }
 
-    var hasExpiries: Bool { self.objects.contains { $0.object.expiry != nil } }
+    /// Whether the index needs `versionWithExpiries`.
+    var needsCurrentFormat: Bool {
+        self.objects.contains { $0.object.expiry != nil || $0.name.isOrdered && $0.name != $0.name.withEarlierToken }
+    }
 
     var encoded: ByteBuffer {
-        let hasExpiries = self.hasExpiries
+        let hasExpiries = self.needsCurrentFormat
         var out = ByteWriter()
         out.writeInteger(Self.magic)
         out.writeInteger(hasExpiries ? Self.versionWithExpiries : Self.version)
@@ -139,7 +143,7 @@ struct PartitionIndex: Sendable {
         let version = try Self.version(decoding: &reader, among: Self.version...Self.versionWithExpiries)
         try self.init(header: &reader)
         for _ in 0..<(try self.reserveObjects(countedBy: &reader)) {
-            let name = try self.nextName(from: &reader)
+            let name = try self.nextName(from: &reader, hasEarlierToken: version < Self.versionWithExpiries)
             let digest = try reader.readFixed(as: UInt64.self)
             guard let kind = KeptObject.Kind(rawValue: try reader.readFixed(as: UInt8.self)) else {
                 throw .invalid(field: "kind")
@@ -171,7 +175,7 @@ struct PartitionIndex: Sendable {
         }
         guard withObjects else { return }
         for _ in 0..<(try self.reserveObjects(countedBy: &reader)) {
-            let name = try self.nextName(from: &reader)
+            let name = try self.nextName(from: &reader, hasEarlierToken: true)
             let digest = try reader.readFixed(as: UInt64.self)
             let place = try RecordPlace.decode(from: &reader)
             if let place, self.files[place.file] == nil { throw .invalid(field: "place") }
@@ -202,8 +206,10 @@ struct PartitionIndex: Sendable {
         return Int(count)
     }
 
-    private func nextName(from reader: inout ByteReader) throws(DecodeError) -> ObjectName {
-        let name = try ObjectName(decoding: &reader)
+    /// The order and the digests of an index depend on the tokens that its writer used.
+    private func nextName(from reader: inout ByteReader, hasEarlierToken: Bool) throws(DecodeError) -> ObjectName {
+        var name = try ObjectName(decoding: &reader)
+        if hasEarlierToken, name.isOrdered { name = name.withEarlierToken }
         if let last = self.objects.last, last.name >= name { throw .invalid(field: "order") }
         return name
     }

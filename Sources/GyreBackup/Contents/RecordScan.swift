@@ -69,7 +69,7 @@ struct SelectedRecords: Sendable {
 
     /// Divides the chosen entries into batches that fit in memory. A batch consists of positions in `entries`.
     func batches(where isChosen: (ObjectName) -> Bool = { _ in true }) -> [[Int]] {
-        let chosen: [Int] = self.entries.indices.filter { isChosen(self.entries[$0].name) }
+        let chosen: [Int] = self.entries.indices.filter { isChosen(self.entries[$0].name.current) }
         return chosen.runs(ofBytes: RecordScan.batchBytes) { self.entries[$0].place.length }
     }
 
@@ -82,7 +82,7 @@ struct SelectedRecords: Sendable {
         } else {
             records = try self.destination.records(of: entries, in: self.index.files)
         }
-        return zip(entries, records).map { NamedRecord(name: $0.name, record: $1) }
+        return zip(entries, records).map { NamedRecord(name: $0.name.current, record: $1) }
     }
 }
 

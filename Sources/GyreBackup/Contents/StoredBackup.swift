@@ -94,16 +94,24 @@ package struct StoredBackup: Sendable {
         }
     }
 
+    /// Whether the backup would have `name` in this partition. Before format 30, the keys of ordered buckets had
+    /// other tokens.
+    func wouldHave(_ name: ObjectName, inPartition partition: Int) -> Bool {
+        guard name.isOrdered else { return true }
+        guard let shape = try? MerkleShape(partitionCount: self.layout.partitionCount) else { return false }
+        let hasCurrentTokens = self.receipt.origin != nil || self.receipt.format == BackupReceipt.formatVersion
+        return shape.partition(of: (hasCurrentTokens ? name : name.withEarlierToken).token) == partition
+    }
+
     /// The partitions that can contain the selected keys, or nil for all partitions.
     func partitions(of selection: KeySelection) -> [Int]? {
         guard !selection.keys.isEmpty, selection.prefixes.isEmpty,
             let buckets = selection.bucket.map({ Set([$0]) }) ?? self.layout.manifest?.buckets,
             let shape = try? MerkleShape(partitionCount: self.layout.partitionCount)
         else { return nil }
-        let partitions = buckets.flatMap { bucket in
-            selection.keys.map { shape.partition(of: Token(bucket: bucket, key: $0)) }
-        }
-        return Set(partitions).sorted()
+        let names = buckets.flatMap { bucket in selection.keys.compactMap { try? ObjectName(bucket: bucket, key: $0) } }
+        let tokens = names.flatMap { [$0.token, $0.withEarlierToken.token] }
+        return Set(tokens.map(shape.partition(of:))).sorted()
     }
 
     /// Calls `body` with each selected key that has a value, as a get would have shown it when the backup began.

@@ -55,7 +55,7 @@ struct ClusterCopy: Sendable {
         result.manifest = try writer.finish()
         let summaries = writer.summaries.values
         result.receipt.format =
-            summaries.contains(where: \.hasExpiries)
+            summaries.contains(where: \.needsCurrentFormat)
             ? BackupReceipt.formatVersion : BackupReceipt.firstFormatWithManifest
         result.receipt.keys = summaries.reduce(0) { $0 + $1.keys }
         result.receipt.bytes = summaries.reduce(0) { $0 + $1.bytes }

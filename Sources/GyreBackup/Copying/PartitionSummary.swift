@@ -7,7 +7,7 @@ struct PartitionSummary: Sendable {
     let index: Manifest.Index
     let keys: UInt64
     /// Whether the index needs backup format 8.
-    let hasExpiries: Bool
+    let needsCurrentFormat: Bool
     /// The total size of the records that have a value.
     private(set) var bytes: UInt64 = 0
     /// How many bytes of each data file the partition uses, by file number. They include the index.
@@ -18,7 +18,7 @@ struct PartitionSummary: Sendable {
     init(of contents: PartitionIndex, at index: Manifest.Index, began: WallTime) {
         self.index = index
         self.keys = contents.keyCount(at: began)
-        self.hasExpiries = contents.hasExpiries
+        self.needsCurrentFormat = contents.needsCurrentFormat
         self.usedBytes[index.place.file] = UInt64(index.place.length)
         for (name, object) in contents.objects {
             guard let place = object.place else { continue }

@@ -47,7 +47,9 @@ struct PartitionRestore: Sendable {
         let pages = try await NotePages(self.requests, partition: self.records.index.partition)
         var notes = Dictionary(grouping: pages.notes, by: \.name)
         var second = Pass(isDry: false, notes: notes)
-        var absent = Set(notes.keys.filter(selection.has))
+        let partition = self.records.index.partition
+        var absent = Set(
+            notes.keys.filter { selection.has($0) && self.job.backup.wouldHave($0, inPartition: partition) })
         var differing: Set<ObjectName> = []
         try await self.restore(where: selection.has, Pass(isDry: true, notes: notes)) { key in
             // A key that could not be compared is still in the backup, so it must not be removed and keeps its notes.

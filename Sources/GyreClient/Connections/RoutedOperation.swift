@@ -41,6 +41,9 @@ package final class RoutedOperation {
         case .admin(.transact(let commit)): self.isRead = commit.writes.isEmpty
         // The remaining administrative requests are idempotent, so they can be retried like reads.
         case .get, .list, .admin: self.isRead = true
+        case .query(let query):
+            self.isRead = true
+            self.routingName = query.routingName
         }
     }
 

@@ -2,10 +2,14 @@ package import GyreMessages
 import NIOCore
 
 extension GyreClient {
+    package func nextRequestID() -> RequestID { self.requests.next() }
+
     /// Sends all requests at once, routing each separately, without creating a task for each. The results are in
-    /// request order.
-    package func call(all requests: [ClientRequest], timeout: Duration) async -> [Result<ClientResponse, GyreError>] {
-        let deadline = NIODeadline.now() + self.amount(timeout)
+    /// request order. Without a `timeout` for all, each has the default one, which starts when it leaves the queue.
+    package func call(
+        all requests: [ClientRequest], timeout: Duration? = nil
+    ) async -> [Result<ClientResponse, GyreError>] {
+        let time = self.time(timeout)
         return await withCheckedContinuation { continuation in
             self.onLoop { client in
                 var results = [Result<ClientResponse, GyreError>](repeating: .failure(.closed), count: requests.count)
@@ -13,7 +17,7 @@ extension GyreClient {
                 guard let client, left > 0 else { return continuation.resume(returning: results) }
                 for (place, request) in requests.enumerated() {
                     _ = client.submit(
-                        RoutedOperation(request: request, deadline: deadline) { result in
+                        RoutedOperation(request: request, deadline: time.deadline, timeout: time.timeout) { result in
                             results[place] = result
                             left -= 1
                             if left == 0 { continuation.resume(returning: results) }

@@ -1,5 +1,5 @@
 import GyreAdmin
-import GyreBase
+package import GyreBase
 import GyreCausality
 import GyreMessages
 import NIOCore
@@ -14,6 +14,11 @@ extension GyreClient {
         guard case .found(let record) = response, let siblings = try? Siblings(encoded: record),
             siblings.versions.contains(where: { $0.expiry != nil || $0.collectionKind == .hash })
         else { return WallTime(milliseconds: 0) }
+        return try await self.clusterTime(timeout: timeout)
+    }
+
+    /// The cluster's current time. This needs a request only until the client has received a status report.
+    package func clusterTime(timeout: Duration? = nil) async throws(GyreError) -> WallTime {
         let known = await withCheckedContinuation { continuation in
             self.onLoop { continuation.resume(returning: $0?.view.clusterTime) }
         }

@@ -76,7 +76,7 @@ public final class KeyTraffic {
         switch request {
         case .get: if self.isDue(), let name = request.name { self.sample(name, isWrite: false) }
         case .write: if self.isDue(), let name = request.name { self.sample(name, isWrite: true) }
-        case .list, .admin: break
+        case .list, .query, .admin: break
         }
     }
 

@@ -72,7 +72,7 @@ private final class KeyOperationWork: Work, RequestSender {
             delete.writes = self.request.writes
             delete.primaryWrites = self.request.primaryWrites
             sent = .delete(delete)
-        case .list, .admin: preconditionFailure("an execution only reads and writes keys")
+        case .list, .query, .admin: preconditionFailure("an execution only reads and writes keys")
         }
         if case .write = sent {
             // After the deadline the client has given up, and a late write could overtake its next request.

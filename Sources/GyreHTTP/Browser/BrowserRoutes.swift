@@ -60,17 +60,40 @@ struct BrowserRoutes: Sendable {
 
     /// `/v1/keys?bucket=B`: one page of a listing.
     func keys(of bucket: BucketName, _ query: Query, _ visible: BucketRoutes.Filter) async throws(Refusal) -> Answer {
+        let limit = try query.integer("limit", in: 1...Self.pageKeysMax) ?? Self.pageKeys
+        if OrderedBucket.isName(bucket.bytes) { return try await self.sortedKeys(of: bucket, query, limit, visible) }
         let cursor = try query.integer("cursor", in: 0...Int(ListPosition.count - 1))
         let request = ListRequest(
             bucket: bucket.bytes, prefix: try BucketRoutes.prefix(query),
             from: cursor.flatMap { ListPosition(rawValue: UInt64($0)) } ?? .start,
-            limit: UInt32(try query.integer("limit", in: 1...Self.pageKeysMax) ?? Self.pageKeys))
+            limit: UInt32(limit))
         let page = try await self.buckets.page(request)
         return Answer(
             confidential: .object([
                 ("keys", .list(visible(page.names, bucket.bytes).map { .object([JSONText.field("key", $0)]) })),
                 ("cursor", page.next.map { .text(String($0.rawValue)) } ?? .null),
                 ("searched", .number(page.next.map { Double($0.rawValue) / Double(ListPosition.count) } ?? 1)),
+            ]))
+    }
+
+    /// A page of the keys of an ordered bucket, in their order. It is unknown how much of the bucket remains.
+    private func sortedKeys(
+        of bucket: BucketName, _ query: Query, _ limit: Int, _ visible: BucketRoutes.Filter
+    ) async throws(Refusal) -> Answer {
+        let cursor = try query.text("cursor")
+        var request = try ObjectRoutes.queryRequest(
+            bucket, query, cursor: cursor == "0" ? nil : cursor, isReversed: false)
+        request.limit = limit
+        request.keysOnly = true
+        let page = try await self.buckets.objects.page(request, Self.timeout)
+        return Answer(
+            confidential: .object([
+                (
+                    "keys",
+                    .list(visible(page.rows.map(\.key), bucket.bytes).map { .object([JSONText.field("key", $0)]) })
+                ),
+                ("cursor", request.cursor(after: page).map(JSONText.text) ?? .null),
+                ("searched", page.last == nil ? .number(1) : .null),
             ]))
     }
 

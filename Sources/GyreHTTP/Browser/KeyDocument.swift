@@ -61,7 +61,7 @@ struct KeyDocument {
         guard !version.metadata.isEnding else { return nil }
         let type = version.collectionKind.map { StoredCollection.Kind($0).rawValue } ?? "string"
         var fields: [(String, JSONText)] = [
-            ("type", .text(type)), ("vtag", .text(EntityTags.tag(of: version))),
+            ("type", .text(type)), ("vtag", .text(version.vtag)),
             ("modified_ms", .unsigned(version.time.wall.milliseconds)),
             ("ttl_ms", self.ttl(version.expiry?.milliseconds)), ("bytes", .integer(Int64(self.bytes(of: version)))),
         ]

@@ -1,11 +1,12 @@
 import GyreBase
 import GyreCausality
+import GyreReports
 import NIOCore
 
 /// The entity tags of a key's versions, without quotes. All tags are strong.
 ///
-/// The tag of a single version is its vtag, `node-counter`. This is the dot of the put that wrote it, so it is unique
-/// within the key. A set of siblings has a different tag for each representation, so that a cache never confuses them.
+/// The tag of a single version is its vtag, `Version.vtag`.
+/// A set of siblings has a different tag for each representation, so that a cache never confuses them.
 struct EntityTags {
     /// The tag of a single version, or of the plain-text list of siblings.
     let list: String
@@ -18,17 +19,14 @@ struct EntityTags {
     init?(_ versions: [Version]) {
         guard let first = versions.first else { return nil }
         if versions.count == 1 {
-            self.list = Self.tag(of: first)
+            self.list = first.vtag
             self.parts = self.list
         } else {
-            let all = versions.map(Self.tag).joined(separator: ",")
+            let all = versions.map(\.vtag).joined(separator: ",")
             self.list = hexadecimal(StableHash.xxh3(ByteBuffer(string: all), seed: 0))
             self.parts = self.list + "-parts"
         }
     }
-
-    /// The vtag of one version.
-    static func tag(of version: Version) -> String { "\(version.dot.node)-\(version.dot.counter)" }
 }
 
 /// The value of `If-Match` or `If-None-Match` (RFC 9110 §13.1).

@@ -1,6 +1,7 @@
 import GyreBase
 import GyreCausality
 import GyreMessages
+import GyreReports
 import HTTPTypes
 import NIOCore
 
@@ -53,7 +54,7 @@ struct ObjectAnswer {
     ) {
         self.name = request.name
         self.siblings = siblings
-        self.versions = siblings.versions.filter { vtag == nil || EntityTags.tag(of: $0) == vtag }
+        self.versions = siblings.versions.filter { vtag == nil || $0.vtag == vtag }
         self.isWhole = vtag == nil
         self.wantsParts = MediaChoice.prefers("multipart/mixed", to: "text/plain", request.accept)
         self.wantsDocument = vtag == nil && Self.prefersDocument(to: siblings.versions, request.accept)
@@ -62,14 +63,14 @@ struct ObjectAnswer {
 
     /// Whether `accept` explicitly lists the JSON document and ranks it at least as high as every other representation.
     private static func prefersDocument(to versions: [Version], _ accept: String?) -> Bool {
-        guard MediaChoice.names(SiblingsDocument.mediaType, accept) else { return false }
+        guard MediaChoice.names(ValuesDocument.siblingsMediaType, accept) else { return false }
         let others =
             switch versions.count {
             case 0: ["text/plain"]
             case 1: [MediaChoice.mediaType(of: Self.contentType(of: versions[0]))]
             default: ["text/plain", "multipart/mixed"]
             }
-        return others.allSatisfy { MediaChoice.prefers(SiblingsDocument.mediaType, to: $0, accept) }
+        return others.allSatisfy { MediaChoice.prefers(ValuesDocument.siblingsMediaType, to: $0, accept) }
     }
 
     /// Whether the response would contain the internal encoding of a collection, or list nothing but collections.
@@ -133,11 +134,13 @@ struct ObjectAnswer {
     }
 
     private func document(_ status: HTTPResponse.Status) -> Answer {
-        Answer(status, SiblingsDocument.mediaType, pieces: SiblingsDocument(self.siblings, of: self.name, at: self.now))
+        Answer(
+            status, ValuesDocument.siblingsMediaType, pieces: ValuesDocument(self.siblings, of: self.name, at: self.now)
+        )
     }
 
     private var list: Answer {
-        let tags = self.versions.map { EntityTags.tag(of: $0) + "\n" }.joined()
+        let tags = self.versions.map { $0.vtag + "\n" }.joined()
         return Answer(.multipleChoices, "text/plain", "Siblings:\n\(tags)")
     }
 
@@ -184,11 +187,11 @@ struct ObjectAnswer {
     private func fields(of version: Version) -> HTTPFields {
         var fields = HTTPFields()
         fields[.contentType] = Self.contentType(of: version)
-        self.addValidators(to: &fields, [version], EntityTags.tag(of: version))
+        self.addValidators(to: &fields, [version], version.vtag)
         for field in version.metadata.shownFields {
             let value = String(buffer: field.value)
             let name =
-                field.name == ObjectRequest.encodingField
+                field.name == MetadataField.encodingName
                 ? .contentEncoding : HTTPField.Name("X-Riak-Meta-" + String(buffer: field.name))
             guard Self.isFieldValue(value), let name else { continue }
             fields.append(HTTPField(name: name, value: value))

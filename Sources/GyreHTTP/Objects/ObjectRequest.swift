@@ -2,6 +2,7 @@ import GyreBase
 import GyreCausality
 import GyreClient
 import GyreMessages
+import GyreReports
 import HTTPTypes
 import NIOCore
 
@@ -60,17 +61,13 @@ struct ObjectRequest {
         }
     }
 
-    /// The name under which `Content-Encoding` is stored among the user metadata. It cannot collide with metadata sent
-    /// over HTTP, because a header name cannot contain a colon.
-    static let encodingField = ByteBuffer(string: ":content-encoding")
-
     private static func metadata(_ fields: HTTPFields) throws(Refusal) -> VersionMetadata {
         let prefix = HTTPField.Name.metadataPrefix
         let type = try Self.kept(fields[.contentType] ?? "", "Content-Type")
         var kept: [MetadataField] = []
         if let encoding = fields[.contentEncoding] {
             kept.append(
-                MetadataField(name: Self.encodingField, value: try Self.kept(encoding, "Content-Encoding")))
+                MetadataField(name: MetadataField.encodingName, value: try Self.kept(encoding, "Content-Encoding")))
         }
         for field in fields where field.name.canonicalName.hasPrefix(prefix) {
             let name = field.name.rawName.dropFirst(prefix.count)

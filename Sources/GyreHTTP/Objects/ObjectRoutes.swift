@@ -238,7 +238,7 @@ struct ObjectRoutes: Sendable {
             let isWrite =
                 switch request {
                 case .write, .admin(.bucketSet), .admin(.operate): true
-                case .get, .list, .admin: false
+                case .get, .list, .query, .admin: false
                 }
             throw Refusal(GyreError(failure, isRead: !isWrite))
         }

@@ -47,6 +47,16 @@ struct Answer: Sendable {
     /// Creates a private, uncacheable response from JSON that is already encoded.
     init(confidential json: String) {
         self.init(.ok, "application/json", json)
+        self.forbidCaching()
+    }
+
+    /// Creates a private, uncacheable response that is encoded while it is sent.
+    init(confidential document: ValuesDocument) {
+        self.init(.ok, "application/json", pieces: document)
+        self.forbidCaching()
+    }
+
+    private mutating func forbidCaching() {
         self.fields[.cacheControl] = "no-store"
         self.fields[.xContentTypeOptions] = "nosniff"
     }
@@ -107,15 +117,22 @@ struct Refusal: Error {
 
     /// Converts an error from the node or the client library, and chooses the matching HTTP status.
     init(_ error: GyreError) {
-        var error = error
-        error.commandHint = Self.hint(for: error.cause) ?? error.commandHint
-        var answer = Answer(Self.status(of: error), json: error.json)
+        let status = HTTPResponse.Status(
+            code: error.httpStatus, reasonPhrase: Self.reasonPhrases[error.httpStatus] ?? "")
+        var answer = Answer(status, json: Self.document(of: error))
         if answer.status == .serviceUnavailable { answer.fields[.retryAfter] = "1" }
         self.answer = answer
     }
 
     /// Converts a failure that the node reported.
     init(_ failure: Failure) { self.init(GyreError(failure)) }
+
+    /// The error document for HTTP clients.
+    static func document(of error: GyreError) -> JSONText {
+        var error = error
+        error.commandHint = Self.hint(for: error.cause) ?? error.commandHint
+        return error.json
+    }
 
     /// Returns a hint for HTTP clients, to replace one that mentions a command-line flag.
     private static func hint(for failure: Failure?) -> String? {
@@ -127,19 +144,9 @@ struct Refusal: Error {
         }
     }
 
-    /// The status for a full disk (RFC 4918 §11.5).
-    private static let insufficientStorage = HTTPResponse.Status(code: 507, reasonPhrase: "Insufficient Storage")
-
-    private static func status(of error: GyreError) -> HTTPResponse.Status {
-        if error.isDiskFull { return Self.insufficientStorage }
-        if error.isDenied { return .forbidden }
-        return switch error.code {
-        case .unavailable, .unknown, .overloaded, .timeout, .notMember, .noNodeReachable, .connectionLost, .closed:
-            .serviceUnavailable
-        case .tooLarge: .contentTooLarge
-        case .badRequest: .badRequest
-        case .corrupt: .internalServerError
-        case .exists: .preconditionFailed
-        }
-    }
+    /// The phrases of the values of `GyreError.httpStatus` (RFC 9110 §15, RFC 4918 §11.5).
+    private static let reasonPhrases = [
+        400: "Bad Request", 403: "Forbidden", 412: "Precondition Failed", 413: "Content Too Large",
+        500: "Internal Server Error", 503: "Service Unavailable", 507: "Insufficient Storage",
+    ]
 }

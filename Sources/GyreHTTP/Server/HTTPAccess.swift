@@ -24,28 +24,31 @@ struct HTTPAccess: Sendable {
         }
         guard use.need != .nothing else { return .unknown }
         let requester = try await self.requester(request, channel)
-        switch self.server.access.decision(for: requester, use.need, key: use.key, isDelete: request.method == .delete)
-        {
+        try self.authorize(use, isDelete: request.method == .delete, for: requester, channel)
+        guard use.isChange, let audit = self.server.audit else { return requester }
+        do throws(AuditError) {
+            try await audit.log.record(self.event(.admin, use, requester, channel, result: "ok"))
+        } catch {
+            throw Refusal(
+                .serviceUnavailable, "failed",
+                "the request was not executed because the audit log cannot be written: \(error)")
+        }
+        return requester
+    }
+
+    /// Authorizes a request, or one operation of a batch, and notes a read or write in the audit log.
+    func authorize(_ use: HTTPUse, isDelete: Bool, for requester: Requester, _ channel: any Channel) throws(Refusal) {
+        switch self.server.access.decision(for: requester, use.need, key: use.key, isDelete: isDelete) {
         case .allowed: break
         case .denied(let reason):
             self.note(.denied, use, requester, channel, result: "denied")
             throw requester == .unknown ? Self.unauthorized(reason) : Refusal(Failure.denied(reason))
         case .allowedButWouldBeDenied: self.note(.denied, use, requester, channel, result: "would_be_denied")
         }
-        guard let audit = self.server.audit else { return requester }
-        if use.isChange {
-            do throws(AuditError) {
-                try await audit.log.record(self.event(.admin, use, requester, channel, result: "ok"))
-            } catch {
-                throw Refusal(
-                    .serviceUnavailable, "failed",
-                    "the request was not executed because the audit log cannot be written: \(error)"
-                )
-            }
-        } else if let category = use.category, let bucket = use.bucket, audit.covers(bucket) {
-            self.note(category, use, requester, channel, result: "ok")
-        }
-        return requester
+        guard !use.isChange, let category = use.category, let bucket = use.bucket,
+            self.server.audit?.covers(bucket) ?? false
+        else { return }
+        self.note(category, use, requester, channel, result: "ok")
     }
 
     // MARK: - The change feed
@@ -191,6 +194,9 @@ struct HTTPUse: Equatable {
                 .bucket(isRead ? .read : .write, name.bucket), isRead ? "get" : method == .delete ? "delete" : "put",
                 key: name.key)
         case .keys(let bucket): self.init(.bucket(isRead ? .list : .write, bucket.bytes), isRead ? "list" : "put")
+        case .query(let bucket): self.init(.bucket([.read, .list], bucket.bytes), "query")
+        // Each operation of a batch is authorized separately.
+        case .batch: self.init(.login, "batch")
         case .buckets: self.init(.everywhere(.list), "bucket list")
         case .properties(let bucket): self.init(bucket, isRead)
         case .oldBucket(let bucket):

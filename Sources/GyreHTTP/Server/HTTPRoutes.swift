@@ -132,6 +132,10 @@ struct HTTPRoutes: Sendable {
             guard try query.listsKeys() else { return try await self.buckets.properties(of: bucket, query) }
             return try await self.buckets.keys(
                 of: bucket, query, visible, withProperties: try query.flag("props", standard: true))
+        case .query(let bucket): return try await self.objects.rows(of: bucket, query)
+        case .batch(let bucket):
+            let route = BatchRoute(objects: self.objects, access: self.access, memory: self.memory)
+            return try await route.answer(bucket, query, request.head, body, for: requester, channel)
         case .buckets: return try await self.buckets.names(query)
         case .explain(let name): return try await self.admin.explain(name)
         case .me: return self.browser.me(requester)

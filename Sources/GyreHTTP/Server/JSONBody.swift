@@ -24,7 +24,7 @@ enum JSONBody {
         return document
     }
 
-    /// Parses the update of a set or map, which takes many times its size in memory.
+    /// Parses a batch, or the update of a set or map, which takes many times its size in memory.
     /// - Returns: The document, and the bytes reserved in `memory`, which the caller must release.
     /// - Throws: 413 if the document can never fit in the budget, or 503 if it does not fit now.
     static func large(_ body: ByteBuffer, in memory: MemoryBudget) throws(Refusal) -> (JSONText, reservedBytes: Int) {
@@ -45,5 +45,5 @@ enum JSONBody {
     private static let tooLarge = Refusal(
         .contentTooLarge, "tooLarge",
         "the JSON document has too many values, or is too large for the node's --memory; nothing was changed",
-        try: "split the update into several requests")
+        try: "split it into several requests")
 }

@@ -82,6 +82,8 @@ struct RequestCheck {
             if self.method == .post { return Self.putParameters }
             guard self.isRead else { return ["timeout"] }
             return try self.query.listsKeys() ? Self.listParameters : ["keys", "timeout"]
+        case .query: return ["prefix", "from", "to", "reverse", "limit", "cursor", "keys_only", "r", "timeout"]
+        case .batch: return Self.deleteParameters
         case .buckets: return ["buckets", "encoding", "timeout"]
         case .properties: return ["timeout"]
         // The path can name the key too, and the query must not name another one then.
@@ -132,6 +134,8 @@ struct RequestCheck {
     /// Whether the request updates a counter, set or map.
     private var isUpdate: Bool { self.isTyped && self.method == .post }
 
+    private var isBatch: Bool { if case .batch = self.route { true } else { false } }
+
     private var isTyped: Bool {
         switch self.route {
         case .typed, .newTyped: true
@@ -150,6 +154,8 @@ struct RequestCheck {
             // Caches add these to any read, and the other documents have no validators.
             return self.hasPreconditions || self.isRead && !self.isTyped ? nil : unconditional
         case "x-riak-if-not-modified": return self.hasPreconditions && !self.isRead ? nil : unconditional
+        case _ where self.isBatch && (name == "x-riak-vclock" || name.hasPrefix(HTTPField.Name.metadataPrefix)):
+            return "omit it, because each operation of a batch has its own fields"
         case "x-riak-vclock":
             return self.isUpdate ? "send the context of a set or map in the JSON field 'context'" : nil
         // Riak itself has ignored the client's ID since it began to use the IDs of its nodes in vector clocks.

@@ -15,6 +15,10 @@ enum Route: Equatable {
     case typeProperties(DataType)
     /// `/buckets/B/keys`.
     case keys(BucketName)
+    /// `/buckets/B/query`.
+    case query(BucketName)
+    /// `/buckets/B/batch`.
+    case batch(BucketName)
     /// `/buckets`.
     case buckets
     /// `/buckets/B/props`.
@@ -63,12 +67,13 @@ enum Route: Equatable {
         switch self {
         case .object: [.get, .head, .put, .post, .delete]
         case .typed: [.get, .head, .post, .delete]
-        case .newTyped, .fixed(.repair): [.post]
+        case .newTyped, .batch, .fixed(.repair): [.post]
         case .keys: [.get, .head, .post]
         case .properties: [.get, .head, .put, .delete]
         case .oldBucket: [.get, .head, .put, .post]
         case .repairProgress: [.get, .head, .delete]
-        case .typeProperties, .buckets, .explain, .me, .bucketPage, .keyPage, .keyDocument, .panel, .changes, .fixed:
+        case .typeProperties, .query, .buckets, .explain, .me, .bucketPage, .keyPage, .keyDocument, .panel, .changes,
+            .fixed:
             [.get, .head]
         }
     }
@@ -102,6 +107,8 @@ enum Route: Equatable {
         case ("buckets", 1), ("riak", 1): self = .buckets
         case ("buckets", 3) where words[2] == "keys": self = .keys(try Self.bucket(words[1]))
         case ("buckets", 3) where words[2] == "props": self = .properties(try Self.bucket(words[1]))
+        case ("buckets", 3) where words[2] == "query" && type == nil: self = .query(try Self.bucket(words[1]))
+        case ("buckets", 3) where words[2] == "batch" && type == nil: self = .batch(try Self.bucket(words[1]))
         // A key may contain unescaped slashes, even at its end.
         case ("buckets", 4...) where words[2] == "keys" && type == nil:
             self = .object(try Self.name(words[1], words[3...].joined(separator: "/"), plusIsSpace: true))

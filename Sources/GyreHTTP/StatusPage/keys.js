@@ -119,7 +119,8 @@ async function searchOn(search) {
       `/v1/keys?bucket=${percent(search.bucket)}&prefix=${percent(search.prefix)}&cursor=${search.cursor}&limit=${wanted - search.keys.length}`);
     if (browser.search !== search) return;
     if (found) {
-      search.keys = [...search.keys, ...found.keys.map((one) => nameOf(one, "key"))].sort(naturally);
+      search.keys = [...search.keys, ...found.keys.map((one) => nameOf(one, "key"))];
+      if (!search.bucket.endsWith("@ordered")) search.keys.sort(naturally);
       Object.assign(search, { cursor: found.cursor, searched: found.searched });
     }
     search.problem = problem;
@@ -135,7 +136,8 @@ function showFound(search) {
   list.scrollTop = scrolled;
   markOpened();
   const part = search.searched < 0.01 ? "less than 1" : Math.floor(100 * search.searched);
-  const found = counted(search.keys.length, "key") + (search.cursor === null ? "" : " found, " + part + "% of the bucket searched");
+  const rest = search.searched === null ? " so far" : " found, " + part + "% of the bucket searched";
+  const found = counted(search.keys.length, "key") + (search.cursor === null ? "" : rest);
   $("keys-note").className = search.problem ? "problem" : "quiet";
   $("keys-note").textContent = search.note || search.problem
     || (search.isRunning ? "searching… " : "") + found + (isFull ? "; use a longer prefix to find the rest" : "");

@@ -20,7 +20,7 @@ struct CSVReader {
 
     /// Whether the file is a Gyre export. An export has no carriage returns in its cells, and puts an apostrophe before
     /// text that a spreadsheet would convert (see `SpreadsheetText`).
-    private var isExport: Bool { self.style.keyColumn == nil && self.columns.contains("base64") }
+    private var isExport: Bool { self.style.keyColumns.isEmpty && self.columns.contains("base64") }
 
     private var delimiters: [UInt8] {
         self.style.isPostgresText ? [UInt8(ascii: "\t")] : self.style.delimiter.map { [$0] } ?? Array(",;\t|".utf8)
@@ -29,7 +29,7 @@ struct CSVReader {
     /// Finds the header line, and detects the delimiter from it.
     init(_ lines: inout LineReader, _ style: TableStyle) throws {
         self.style = style
-        let wanted = style.keyColumn.map { [$0.lowercased()] } ?? ["key", "value"]
+        let wanted = style.keyColumns.isEmpty ? ["key", "value"] : style.keyColumns.map { $0.name.lowercased() }
         if let columns = style.columns {
             guard self.adopt(columns, ifTheyInclude: wanted) else {
                 throw TableError("--columns must name \(self.wantedText(wanted))")
@@ -62,9 +62,11 @@ struct CSVReader {
     }
 
     private func wantedText(_ wanted: [String]) -> String {
-        self.style.keyColumn == nil
+        self.style.keyColumns.isEmpty
             ? "the columns key and value; to import a file with other columns, use --key-column NAME"
-            : "the column \(TableError.quote(wanted[0])) and at least one other"
+            : wanted.count == 1
+                ? "the column \(TableError.quote(wanted[0])) and at least one other"
+                : "the columns \(wanted.map(TableError.quote).joined(separator: ", "))"
     }
 
     /// Takes `cells` as the names of the columns. Returns false if they are not a header with the `wanted` columns.
@@ -74,7 +76,7 @@ struct CSVReader {
         let isHeader =
             wanted == [""] ? cells.first == "" && namedCount > 0 : namedCount > 1 && wanted.allSatisfy(names.contains)
         guard isHeader else { return false }
-        self.columns = self.style.keyColumn == nil ? names.map { $0.replacing(" ", with: "_") } : cells
+        self.columns = self.style.keyColumns.isEmpty ? names.map { $0.replacing(" ", with: "_") } : cells
         return true
     }
 
@@ -93,7 +95,7 @@ struct CSVReader {
         for name in self.columns where !name.isEmpty {
             let column = "the column \(TableError.quote(name))"
             guard seen.insert(name).inserted else { throw TableError("\(column) appears twice") }
-            guard self.style.keyColumn != nil || name == "base64" || TableRow.names.contains(name) else {
+            guard !self.style.keyColumns.isEmpty || name == "base64" || TableRow.names.contains(name) else {
                 throw TableError("\(column) is unknown; remove it, or import rows as hashes with --key-column")
             }
         }
@@ -121,7 +123,7 @@ struct CSVReader {
         }
         if !isEnded { self.notes.append("the last line has no line break; check that the file is not truncated") }
         var fields = try self.fields(of: cells, in: lines.number)
-        guard self.style.keyColumn == nil else { return .object(fields.map { ($0, .text($1)) }) }
+        guard self.style.keyColumns.isEmpty else { return .object(fields.map { ($0, .text($1)) }) }
         let coded = fields.first { $0.0 == "base64" }?.1.split(separator: " ", maxSplits: 5).map(String.init) ?? []
         if let other = coded.first(where: { !TableRow.spelledNames.contains($0) }) {
             let names = TableRow.spelledNames.joined(separator: ", ")
@@ -134,8 +136,9 @@ struct CSVReader {
     /// Pairs the cells with their columns. pandas and R write row numbers or row names in an unnamed first column.
     private mutating func fields(of cells: [String], in line: Int) throws -> [(String, String)] {
         var fields: [(String, String)] = []
+        let usesRowNames = self.style.keyColumns.contains { $0.name.isEmpty }
         for (place, cell) in cells.enumerated() {
-            if place < self.columns.count, !self.columns[place].isEmpty || place == 0 && self.style.keyColumn == "" {
+            if place < self.columns.count, !self.columns[place].isEmpty || place == 0 && usesRowNames {
                 fields.append((self.columns[place], self.unguarded(cell, in: line)))
             } else if place == 0, UInt64(cell) != nil {
                 if !self.hasSkippedRowNumber {
@@ -155,7 +158,7 @@ struct CSVReader {
 
     private mutating func unguarded(_ cell: String, in line: Int) -> String {
         // Only a file with the columns of an export can have the apostrophes that an export adds.
-        guard !self.style.isPlain, !self.style.isPostgresText, self.style.keyColumn == nil,
+        guard !self.style.isPlain, !self.style.isPostgresText, self.style.keyColumns.isEmpty,
             let text = SpreadsheetText.unguarded(cell)
         else { return cell }
         if !self.hasUnguarded, !self.isExport {

@@ -34,8 +34,8 @@ package struct TableStyle: Sendable {
     package var delimiter: UInt8?
     /// Whether to use plain CSV, without the apostrophes and the byte order mark that spreadsheets need.
     package var isPlain = false
-    /// The column or field that contains the key, for a file that does not have the layout of an export.
-    package var keyColumn: String?
+    /// The columns or fields that form the key, for a file that does not have the layout of an export.
+    package var keyColumns: [KeyColumn] = []
     /// The encoding of a file that is read. Files are always written in UTF-8.
     package var encoding = TextEncoding.utf8
 
@@ -142,7 +142,7 @@ package struct TableReader {
             throw TableError("each \(self.unit) must be one JSON object")
         }
         // With a key column, the object is stored as `application/json`, so it must be strictly valid JSON.
-        return try JSONText(document: bytes, isStrict: self.style.keyColumn != nil)
+        return try JSONText(document: bytes, isStrict: !self.style.keyColumns.isEmpty)
     }
 
     /// Returns the records of a file that is one JSON document, or nil if `line` is the first of JSON Lines.
@@ -150,39 +150,29 @@ package struct TableReader {
         if line.bytes.first(where: { $0 > 32 }) == UInt8(ascii: "[") {
             return try JSONRecords.array(from: line, &self.lines)
         }
-        guard let column = self.style.keyColumn else { return nil }
+        guard let column = self.style.keyColumns.first else { return nil }
         let fields = try self.object(line.bytes).pairs()
-        guard case .object = fields[try Self.place(of: column, in: fields)].1.withoutMongoType,
+        guard case .object = fields[try column.place(in: fields)].1.withoutMongoType,
             let records = try JSONRecords.columns(in: line.bytes)
         else { return nil }
         while let next = try self.lines.next() {
-            guard next.bytes.allSatisfy({ $0 <= 32 }) else { throw Self.compoundKey(column) }
+            guard next.bytes.allSatisfy({ $0 <= 32 }) else { throw column.compoundError }
         }
         return records
     }
 
-    private static func place(of column: String, in fields: [(String, JSONText)]) throws -> Int {
-        guard
-            let index = fields.firstIndex(where: { $0.0 == column })
-                ?? fields.firstIndex(where: { $0.0.lowercased() == column.lowercased() })
-        else { throw TableError("\(TableError.quote(column)) is missing") }
-        return index
-    }
-
-    private static func compoundKey(_ column: String) -> TableError {
-        TableError("\(TableError.quote(column)) is an object, but a key must be a string or a number")
-    }
-
-    /// Converts an object to a row. With a key column, a JSON line is stored unchanged, and the other cells of a CSV
-    /// row become a hash.
+    /// Converts an object to a row. With key columns, a JSON line is stored unchanged. The other cells of a CSV row
+    /// become a hash. In an ordered bucket, all its cells become a JSON object instead, which a query returns whole.
     private func row(_ object: JSONText, document: String?) throws -> TableRow {
-        guard let column = self.style.keyColumn else { return try TableRow(object) }
-        var fields = try object.pairs()
-        let place = try Self.place(of: column, in: fields)
-        let key = ("key", fields.remove(at: place).1.withoutMongoType)
-        if case .object = key.1 { throw Self.compoundKey(column) }
-        guard let document else {
-            return try TableRow(.object([key, ("type", .text("hash")), ("value", .object(fields))]))
+        let columns = self.style.keyColumns
+        guard !columns.isEmpty else { return try TableRow(object) }
+        let fields = try object.pairs()
+        let key = ("key", JSONText.text(try columns.key(from: fields)))
+        let isOrdered = self.style.bucket.map { OrderedBucket.isName(ByteBuffer(string: $0)) } ?? false
+        guard let document = document ?? (isOrdered ? object.line : nil) else {
+            let keyPlaces = try columns.map { try $0.place(in: fields) }
+            let others = fields.indices.filter { !keyPlaces.contains($0) }.map { fields[$0] }
+            return try TableRow(.object([key, ("type", .text("hash")), ("value", .object(others))]))
         }
         return try TableRow(.object([key, ("value", .text(document)), ("content_type", .text("application/json"))]))
     }

@@ -1,5 +1,6 @@
 import GyreBase
 import GyreStorage
+import NIOCore
 import Synchronization
 
 /// The engine's counters, which any thread may read.
@@ -17,6 +18,8 @@ final class EngineCounters: Sendable {
     /// LevelDB would step over each removed entry at the front of the index that has not been compacted yet.
     /// It is not an `Atomic<UInt64>`, whose `min` compares the numbers as signed in Swift 6.
     let firstExpiry = Mutex(Ending.firstExpiry)
+    /// The common prefix of the storage keys of a sorted index whose scan was slow, until it is compacted.
+    let slowIndex = Mutex<ByteBuffer?>(nil)
     let setAsideCount = Atomic<Int>(0)
     let hasUnsavedFile = Atomic<Bool>(false)
     private let hints = Mutex(HintTotals())

@@ -41,6 +41,15 @@ struct LevelDBCursor: ~Copyable {
     /// Moves to the next entry. Requires `isValid`.
     func next() { leveldb_iter_next(self.raw) }
 
+    /// Moves to the last entry before `key`.
+    func seek(before key: UnsafeRawBufferPointer) {
+        self.seek(key)
+        if self.isValid { self.previous() } else { leveldb_iter_seek_to_last(self.raw) }
+    }
+
+    /// Moves to the previous entry. Requires `isValid`.
+    func previous() { leveldb_iter_prev(self.raw) }
+
     /// Throws if any move so far has encountered an error.
     func check() throws(LookupError) {
         var error: UnsafeMutablePointer<CChar>?

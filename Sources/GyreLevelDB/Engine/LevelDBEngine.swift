@@ -266,13 +266,18 @@ public final class LevelDBEngine: Sendable {
         from start: ByteBuffer, _ body: (UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> ScanStep
     ) throws(StorageFailure) -> Bool {
         do { try self.database.scan(from: start, body) } catch {
-            switch error {
-            case .corrupt(let text): self.counters.noteDamage(text)
-            case .unreadable(let text): throw StorageFailure("a scan of the store failed: \(text)")
-            }
+            try self.note(failedScan: error)
             return false
         }
         return true
+    }
+
+    /// Records the damage that a scan has met, or throws its I/O error.
+    func note(failedScan error: LookupError) throws(StorageFailure) {
+        switch error {
+        case .corrupt(let text): self.counters.noteDamage(text)
+        case .unreadable(let text): throw StorageFailure("a scan of the store failed: \(text)")
+        }
     }
 
     // MARK: - Figures

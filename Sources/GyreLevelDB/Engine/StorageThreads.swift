@@ -7,7 +7,7 @@ import Synchronization
 
 /// Serves a store on dedicated threads: one for group commits, one that prepares large writes, one for reads, and one
 /// that reclaims disk space. The writer and the reader each pass long requests to a further thread, and the reader
-/// passes reads of views to another.
+/// passes reads of views and of indexes to two others.
 ///
 /// `submit` is cheap. An event loop should call it once per tick, with all requests of that tick. Replies are delivered
 /// in batches on the storage threads, so the caller must hop back to its loop.
@@ -42,6 +42,7 @@ public final class StorageThreads: Sendable {
     private let longWrites = RequestQueue()
     private let longReads = RequestQueue()
     private let viewReads = RequestQueue()
+    private let indexReads = RequestQueue()
     /// Signaled when the writer has committed a `LongWrite`, or has ended.
     private let longWriteEnded = DispatchSemaphore(value: 0)
     /// This mailbox stays empty. Closing it stops the `gyre-space` thread.
@@ -88,7 +89,7 @@ public final class StorageThreads: Sendable {
         let bodies: [(String, @Sendable () -> Void)] = [
             ("gyre-writer", self.serveWrites), ("gyre-large", self.prepareWrites), ("gyre-reader", self.serveReads),
             ("gyre-long-write", self.prepareLongWrites), ("gyre-long-read", { self.serve(self.longReads) }),
-            ("gyre-views", { self.serve(self.viewReads) }),
+            ("gyre-views", { self.serve(self.viewReads) }), ("gyre-index", { self.serve(self.indexReads, nice: 0) }),
             ("gyre-watch", self.watchFiles), ("gyre-space", self.keepSpace),
         ]
         for (name, body) in bodies {
@@ -301,6 +302,7 @@ public final class StorageThreads: Sendable {
         defer {
             self.longReads.close()
             self.viewReads.close()
+            self.indexReads.close()
         }
         do throws(StorageFailure) {
             while true {
@@ -337,10 +339,14 @@ public final class StorageThreads: Sendable {
         } catch { self.fail(error) }
     }
 
-    /// The queue for a request that is too long for the reader thread. Backups read views, which have their own thread
-    /// so that they delay no client's read.
+    /// The queue for a request that is too long for the reader thread. Backups and queries have their own threads, so
+    /// that they delay no client's read.
     private func queue(for request: StorageRequest) -> RequestQueue {
-        if case .view = request { self.viewReads } else { self.longReads }
+        switch request {
+        case .view: self.viewReads
+        case .index: self.indexReads
+        default: self.longReads
+        }
     }
 
     /// Performs a read on any thread. Returns nil on failure, so that the reader thread repeats the read.
@@ -360,7 +366,7 @@ public final class StorageThreads: Sendable {
     }
 
     /// Executes a read. Returns nil if it needs more than `bytesMax` bytes of one record or of journal entries. Reads
-    /// of a view's data also return nil, unless `bytesMax` is `Int.max`.
+    /// of a view's data or an index also return nil, unless `bytesMax` is `Int.max`.
     private func outcome(
         of request: StorageRequest, _ scratch: inout ByteBuffer, bytesMax: Int
     ) throws(StorageFailure) -> StorageOutcome? {
@@ -379,6 +385,8 @@ public final class StorageThreads: Sendable {
             case .list, .read, .storedPartitions, .hintedPartitions, .transactions: if bytesMax < .max { return nil }
             }
             return .viewed(try self.engine.outcome(of: request, view: number))
+        case .index(_, let range, let countMax):
+            return bytesMax < .max ? nil : try self.engine.entries(in: range, countMax: countMax)
         case .figures:
             return .figures(self.engine.figures)
         case .changes(_, .read(let start, let bytes)): return .changes(self.engine.changes(from: start, bytes: bytes))
@@ -387,12 +395,12 @@ public final class StorageThreads: Sendable {
         }
     }
 
-    // MARK: - On the threads for long reads and for views
+    // MARK: - On the threads for long reads, views and indexes
 
     /// Serves the reads in `queue`. Each starts again from the beginning, so it uses nothing that the reader thread
     /// found earlier.
-    private func serve(_ queue: RequestQueue) {
-        _ = nice(Self.longNice)
+    private func serve(_ queue: RequestQueue, nice increment: Int32 = StorageThreads.longNice) {
+        _ = nice(increment)
         var scratch = ByteBuffer()
         do throws(StorageFailure) {
             while let request = queue.take(), !self.hasFailed.load(ordering: .relaxed) {

@@ -34,6 +34,8 @@ public struct CommitWriter: ~Copyable {
     var changes: ChangeLog
     var counts: ObjectCounts
     var hints: HintTotals
+    var hintBytesMax: UInt64
+    /// Present until the scrub has restored the counts and the indexes.
     var recount: Recount?
     var treeLog: TreeLog?
     /// The keys of the stored transaction records.
@@ -82,6 +84,7 @@ public struct CommitWriter: ~Copyable {
         self.counts = engine.counters.objectCounts
         self.ceiling = engine.recovered.counterFloor
         self.hints = engine.counters.hintTotals
+        self.hintBytesMax = engine.options.hintBytesMax
         self.changes = ChangeLog(engine.recovered.changes)
         self.treeLog = engine.treeLog
         self.recount = engine.recovered.hasEndings ? nil : Recount()
@@ -298,6 +301,7 @@ public struct CommitWriter: ~Copyable {
         case .hint(_, let hint): return try self.outcome(of: hint)
         case .remove(_, let objects): return try self.remove(objects)
         case .list(_, let range): return try self.list(range)
+        case .index(_, let range, let countMax): return try self.engine.entries(in: range, countMax: countMax)
         case .endings(_, let range): return try self.list(range)
         case .lease(_, let ceiling):
             self.ceiling = max(self.ceiling, ceiling)

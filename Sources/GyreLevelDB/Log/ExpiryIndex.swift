@@ -211,6 +211,7 @@ extension CommitWriter {
         guard let outcome else { return self.postpone() }
         guard case .listed(let page) = outcome else { return outcome }
         self.recount?.onListed(range, page)
+        if self.recount != nil { self.restoreEntries(of: page.entries) }
         for entry in ending {
             guard let digest = entry.digest, try !self.endings.has(entry, in: self.engine) else { continue }
             self.endings.put(entry.name, entry.ending, digest, in: &self.batch)

@@ -58,7 +58,7 @@ extension CommitWriter {
         return refusal.map(StorageOutcome.refused) ?? change.decision.outcome
     }
 
-    /// Puts `record` into the batch, and updates the counts, the expiry index and the cache. Only a hint can be refused.
+    /// Puts `record` into the batch, and updates the counts, the indexes and the cache. Only a hint can be refused.
     private mutating func replace(
         _ current: StoredRecord, with record: ObjectRecord, in place: RecordPlace, at wall: WallTime
     ) throws(StorageFailure) -> StorageRefusal? {
@@ -72,7 +72,7 @@ extension CommitWriter {
         let entryBytes = keyBytes + RecordFormat.headBytes + record.body.readableBytes
         if let target = place.target {
             let old = try self.bytes(of: place, current)
-            let bytesMax = self.engine.options.hintBytesMax
+            let bytesMax = self.hintBytesMax
             guard self.hints.bytes &- UInt64(old ?? 0) &+ UInt64(entryBytes) <= bytesMax else {
                 return .hintsFull(bytesMax: bytesMax)
             }
@@ -83,6 +83,7 @@ extension CommitWriter {
                 self.endings.replace(place.name, current, with: record, in: &self.batch)
             }
             self.endings.replaceFields(place.name, current, with: record, in: &self.batch)
+            if place.name.isOrdered { self.index(place.name, replacing: current, with: record) }
             self.recount?.onChange(of: place.name, current, to: record)
         }
         try self.release(place, current)
@@ -186,6 +187,7 @@ extension CommitWriter {
         try self.release(place, current)
         self.endings.replace(name, current, with: nil, in: &self.batch)
         self.endings.replaceFields(name, current, with: nil, in: &self.batch)
+        if name.isOrdered { self.index(name, replacing: current, with: nil) }
         self.recount?.onChange(of: name, current, to: nil)
         self.treeLog?.noteRemoval(of: name, current)
         place.setKey(&self.keyScratch)

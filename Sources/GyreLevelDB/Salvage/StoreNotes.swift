@@ -23,6 +23,8 @@ struct StoreNotes {
         case lostWrite = "LOST-WRITE"
         /// The store is an outdated copy, but must be kept.
         case keepOutdated = "OUTDATED"
+        /// An `OrderedKeyConversion` has begun, and must be repeated.
+        case converting = "CONVERTING"
     }
 
     let store: String

@@ -35,7 +35,7 @@ struct WriteRule {
             self.place = RecordPlace(name, hintFor: target)
             self.wall = wall
             self.decide = { RecordRules.update($0, update, name: name) }
-        case .heal, .hint, .remove, .list, .endings, .read, .lease, .keep, .transactions, .changes, .figures,
+        case .heal, .hint, .remove, .list, .endings, .index, .read, .lease, .keep, .transactions, .changes, .figures,
             .checkpoint, .view:
             return nil
         }

@@ -25,6 +25,7 @@ extension ClientRequest {
         case .write(.delete(let delete)): .bucket(.write, delete.name.bucket)
         case .get(let get): .bucket(.read, get.name.bucket)
         case .list(let list): list.bucket.map { .bucket(.list, $0) } ?? .everywhere(.list)
+        case .query(let query): .bucket([.read, .list], query.range.bucket)
         case .admin(let request): request.accessNeed
         }
     }

@@ -8,6 +8,8 @@ extension NodeStatus {
         public var hasFigures = true
         /// Nil if the store is not on a disk.
         public var room: DiskRoom?
+        /// The number of keys in the partition that has the most.
+        public var fullestPartitionKeys = 0
         public var tombstones: UInt64 = 0
         public var tombstonesCollected: UInt64 = 0
         /// The number of nodes that tombstone collection is waiting for.

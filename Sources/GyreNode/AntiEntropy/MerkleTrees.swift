@@ -32,6 +32,8 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
     private var scrubbed = LeafID(partition: 0, leaf: 0)
     /// Whether the disk's expiry index is incomplete. The scrub completes it, and runs at full speed until then.
     private var lacksEndings = false
+    /// Whether the sorted indexes have the entries of all records. After a salvage, only a whole scrub ensures that.
+    private(set) var hasAllIndexEntries = true
     /// When the scrub's position is next stored.
     private var storeScrubAt = Instant.start
     /// The factor by which the next scan exceeds the usual limits.
@@ -133,6 +135,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
     /// Loads the last checkpoint. Scans rebuild the trees that are missing or unreadable.
     func recover(_ recovered: RecoveredState, _ host: inout Host) {
         self.lacksEndings = !recovered.hasEndings
+        self.hasAllIndexEntries = recovered.hasEndings
         if !self.lacksEndings, let position = recovered.scrub?.peekInteger(as: UInt32.self) {
             let (partition, leaf) = Int(position).quotientAndRemainder(dividingBy: MerkleShape.leavesPerPartition)
             self.scrubbed = LeafID(partition: partition % self.shape.partitionCount, leaf: leaf)
@@ -254,6 +257,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
     private func noteScrubbed(_ host: inout Host) {
         if self.lacksEndings, self.scrubbed == LeafID(partition: 0, leaf: 0) {
             self.lacksEndings = false
+            self.hasAllIndexEntries = true
             host.store(ByteBuffer(), as: .endings)
         }
         guard !self.lacksEndings, host.now.instant >= self.storeScrubAt else { return }

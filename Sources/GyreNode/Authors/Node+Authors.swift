@@ -187,11 +187,12 @@ extension Node {
 }
 
 extension MemberRecord {
-    /// Returns this record with the lease number and the author ID that were recovered from the disk.
-    func describing(_ recovered: RecoveredState, holdsFormat: Bool, hasClusterID: Bool) -> MemberRecord {
-        var record = self
+    /// Returns this record with the node's settings, and with the lease number and the author ID that were recovered from the disk.
+    func describing(_ recovered: RecoveredState, _ options: NodeOptions, hasClusterID: Bool) -> MemberRecord {
+        var record = self.publishingWrites(of: options.quorum)
         record.hasClusterID = hasClusterID
-        record.holdsFormat = holdsFormat
+        record.holdsFormat = options.holdsFormat
+        record.isConverting = recovered.hints.contains { $0.target == .newOwners }
         record.note(leased: recovered.counterFloor)
         record.note(author: recovered.author ?? self.node)
         return record

@@ -24,7 +24,7 @@ extension Node {
         switch admission.target {
         case .client, .lock, .setQueue: return true
         case .peer: return write.isDelegable
-        case .clear, .region, .survey, .verification, .nobody: return false
+        case .clear, .region, .survey, .verification, .query, .nobody: return false
         }
     }
 

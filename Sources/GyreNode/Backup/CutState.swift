@@ -66,7 +66,7 @@ extension StorageOutcome {
     /// writes.
     var waitsForCut: Bool {
         switch self {
-        case .record, .digest, .absent, .figures, .viewed: false
+        case .record, .digest, .absent, .figures, .viewed, .indexed: false
         case .updated, .merged, .listed, .dropped, .removed, .leased, .kept, .trimmed, .changes, .refused: true
         }
     }

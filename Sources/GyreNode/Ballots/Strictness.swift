@@ -52,7 +52,7 @@ extension Node {
         switch route.target {
         // The node that received the request has decided that it needs no ballot.
         case .lock, .peer: return false
-        case .client, .clear, .region, .survey, .setQueue, .verification, .nobody: break
+        case .client, .clear, .region, .survey, .setQueue, .verification, .query, .nobody: break
         }
         // A blind delete changes nothing.
         if case .delete(let delete) = write, delete.seen == .blind { return false }
@@ -95,7 +95,7 @@ extension Node {
                 ? self.admitsSet(of: write.name, under: proposal.ballot, needed: route.needed)
                 : self.hasPromised(proposal.ballot, for: write.name)
             guard isAllowed else { return self.answer(route.target, .failed(.conflict)) }
-        case .client, .clear, .region, .survey, .verification, .nobody:
+        case .client, .clear, .region, .survey, .verification, .query, .nobody:
             return self.answer(route.target, .failed(.badRequest("only a node can give a write its ballot")))
         }
         self.dispatch(.write(write), write.name, route)

@@ -62,7 +62,7 @@ extension Node {
         switch target {
         case .lock(let tag) where self.locks.index(of: tag).map({ !self.locks[$0].announcesWrite }) ?? false: break
         case .client, .lock: self.event(.changed(Change(write)))
-        case .peer, .clear, .region, .survey, .setQueue, .verification, .nobody: break
+        case .peer, .clear, .region, .survey, .setQueue, .verification, .query, .nobody: break
         }
     }
 

@@ -38,6 +38,8 @@ enum DiskWork {
     case inspect(UInt64, target: NodeID?)
     /// Reading a page of objects for the coordinator of a listing. The listing continues at `rest` after this read.
     case list(from: NodeID, tag: UInt64, ListQuestion, countMax: Int, rest: ListPosition?)
+    /// Reading index entries for the coordinator of a query.
+    indirect case index(IndexScan, completeBefore: [Bool])
     case hint(HintWork)
     case fallback(FallbackWork)
     case exchange(ExchangeWork)
@@ -190,6 +192,7 @@ extension Node {
         case .inspect(let work, let target): self.onInspectRead(work, target: target, outcome)
         case .list(let node, let tag, let question, let countMax, let rest):
             self.onListedLocally(question, for: node, tag, countMax: countMax, rest: rest, outcome)
+        case .index(let scan, let completeBefore): self.onScanned(scan, completeBefore: completeBefore, outcome)
         case .hint(let work): self.handoff.onDiskReply(work, outcome, &self)
         case .fallback(let work): self.onFallbackWork(work, outcome)
         case .exchange(let work): self.exchanges.onDiskReply(work, outcome, &self)

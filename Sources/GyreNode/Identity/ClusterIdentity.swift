@@ -55,7 +55,7 @@ extension StorageOutcome {
         switch self {
         case .updated, .merged: true
         case .record, .digest, .absent, .listed, .dropped, .removed, .leased, .kept, .figures, .refused, .changes,
-            .viewed, .trimmed:
+            .viewed, .indexed, .trimmed:
             false
         }
     }

@@ -18,6 +18,9 @@ extension Node {
         if let failure = self.refusalToClear ?? Self.refusal(of: request) ?? self.refusal(ofWritesTo: request.bucket) {
             return self.answer(target, .failed(failure))
         }
+        if OrderedBucket.isName(request.bucket), let failure = self.refusalOfOrderedBuckets() {
+            return self.answer(target, .failed(failure))
+        }
         let deadline = self.deadline(after: timeout)
         if case .peer = target {
         } else if request.filter == nil, !request.isSurvey {

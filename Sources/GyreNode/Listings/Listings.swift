@@ -44,7 +44,7 @@ extension Node {
         guard request.prefix.readableBytes <= ObjectName.keyBytesMax else {
             return .badRequest("a prefix must be at most \(ObjectName.keyBytesMax) bytes long")
         }
-        return nil
+        return request.bucket.map(OrderedBucket.isName) ?? false ? self.refusalOfOrderedBuckets() : nil
     }
 
     /// Asks R owners for the next range of the ring. Answers the client instead if the page is complete or too few

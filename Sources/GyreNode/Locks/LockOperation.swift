@@ -205,7 +205,7 @@ extension LockOperation {
     var announcesWrite: Bool {
         switch self.target {
         case .clear, .setQueue: false
-        case .client, .peer, .lock, .region, .survey, .verification, .nobody: self.purpose.writesForClient
+        case .client, .peer, .lock, .region, .survey, .verification, .query, .nobody: self.purpose.writesForClient
         }
     }
 

@@ -40,7 +40,7 @@ extension Node {
             var get = GetRequest(name: put.name, headOnly: true)
             get.isForCondition = true
             self.beginLock(put.id, get, for: .write(put), target, timeout: timeout)
-        case .list, .admin: return false
+        case .list, .query, .admin: return false
         }
         return true
     }

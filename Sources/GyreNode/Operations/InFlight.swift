@@ -28,7 +28,7 @@ enum OperationKind: UInt64, CaseIterable {
     case inspection
     /// A `gyre explain` that this node coordinates.
     case explain
-    /// A page of a listing.
+    /// A page of a listing or of a query.
     case list
     /// A lock that this node acquires or holds for a client.
     case lock
@@ -71,7 +71,7 @@ extension Node {
         case .exchange, .served: self.exchanges.isInFlight(tag)
         case .inspection: self.inspections.index(of: tag) != nil
         case .explain: self.explains.index(of: tag) != nil
-        case .list: self.lists.index(of: tag) != nil
+        case .list: self.lists.index(of: tag) != nil || self.queries.isInFlight(tag)
         case .lock: self.locks.index(of: tag) != nil
         case .clear: self.clears.index(of: tag) != nil
         case .transaction: self.transactions.underWay.contains(tag)
@@ -113,7 +113,7 @@ extension Node {
         case .forward: self.forwards.count + self.forwarding.delayedCount
         case .diskWork: self.diskWork.count
         case .heal: self.heals.count
-        case .list: self.lists.count
+        case .list: self.lists.count + self.queries.count
         case .lock: self.locks.count + self.ballots.sets.count
         case .transaction: self.transactions.count
         // These count through the disk requests and the puts that they start.
@@ -133,7 +133,7 @@ extension Node {
         case .put: self.puts.count > self.writes.answered
         case .get: self.gets.count + self.readRounds.count + self.openRounds.count > 0
         case .forward: self.forwards.count + self.forwarding.delayedCount > 0
-        case .list: self.lists.count > 0
+        case .list: self.lists.count + self.queries.count > 0
         case .lock: self.locks.count > 0 || self.ballots.sets.count > 0
         case .clear: self.clears.count > 0
         case .transaction: self.transactions.count > 0
@@ -287,7 +287,9 @@ extension Node {
             case .delivery: self.handoff.expireDeliveries(&self)
             case .exchange: self.exchanges.expire(&self)
             case .explain: self.expireExplains()
-            case .list: self.expireLists()
+            case .list:
+                self.expireLists()
+                self.queries.expire(&self)
             case .clear: self.expireClears()
             // `continueTransactions` and `continueRegions` handle these later in the same tick.
             case .transaction, .region: break
@@ -306,7 +308,9 @@ extension Node {
             case .get:
                 self.failGets(at: node)
                 self.failRounds(with: node)
-            case .list: self.failLists(at: node)
+            case .list:
+                self.failLists(at: node)
+                self.queries.fail(at: node, &self)
             case .clear: self.failClears(at: node)
             case .transaction: self.failTransactions(at: node)
             case .lock: self.failLocks(at: node)

@@ -154,6 +154,10 @@ extension Node {
         of records: some Swift.Collection<NamedRecord>, from source: MergeSource
     ) -> MergeAdmission {
         if let need = source.diskNeed, !self.hasRoom(for: records, need: need) { return .diskFull }
+        if !self.hasAdoptedCurrent, source.diskNeed != nil, records.contains(where: \.name.isOrdered) {
+            // A node of the previous release has placed the key by another token, so no read would find it here.
+            return .overloaded
+        }
         guard source.countsTowardLoad else { return .accepted }
         let isWithinLimits =
             self.inFlight < self.options.inFlightMax && self.writes.recordBytes < self.options.recordBytesMax

@@ -54,6 +54,7 @@ extension Node {
             case .duplicateIdentity(let address): self.event(.duplicateIdentity(address))
             case .keepFormat(let isCurrent):
                 self.hasAdoptedCurrent = isCurrent
+                self.hasUsedOrderedBuckets = false
                 self.effects.append(.keepFormat(isCurrent: isCurrent))
             case .diskIsBehind:
                 self.peers.isDiskBehind = true

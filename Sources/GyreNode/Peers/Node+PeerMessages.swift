@@ -32,10 +32,8 @@ extension Node {
         switch message {
         case .replicate(let tag, let name, let record, let need, let role):
             self.onReplicate(from: node, tag, name, record, need: need, role: role)
-        case .replicated(let tag, let outcome):
-            self.onReplicated(from: node, tag, outcome)
-        case .fetch(let tag, let name, let whole):
-            self.onFetch(from: node, tag, name, whole ? .record : .digest)
+        case .replicated(let tag, let outcome): self.onReplicated(from: node, tag, outcome)
+        case .fetch(let tag, let name, let whole): self.onFetch(from: node, tag, name, whole ? .record : .digest)
         case .fetchTail(let tag, let name, let mark):
             self.onFetch(from: node, tag, name, mark == .head ? .headDigest : .tail(after: mark))
         case .behind(let tag, let mark): self.onBehind(node, tag, mark)
@@ -45,10 +43,8 @@ extension Node {
             self.onFetched(from: node, tag, outcome)
         case .forward(let tag, let timeoutMilliseconds, let request):
             self.receive(request, .peer(node, tag: tag), timeout: .milliseconds(Int64(timeoutMilliseconds)))
-        case .forwarded(let tag, let response):
-            self.onForwarded(from: node, tag, response)
-        case .hint(let tag, let target, let name, let record):
-            self.onHint(from: node, tag, for: target, name, record)
+        case .forwarded(let tag, let response): self.onForwarded(from: node, tag, response)
+        case .hint(let tag, let target, let name, let record): self.onHint(from: node, tag, for: target, name, record)
         case .fetchDigests(let tag, let names): self.onFetchDigests(from: node, tag, names)
         case .digests(let tag, let digests): self.onDigests(from: node, tag, digests)
         case .fetchHint(let tag, let target, let name, let whole):
@@ -61,7 +57,9 @@ extension Node {
         case .inspect(let tag, let name): self.inspect(name, for: node, tag)
         case .inspected(let tag, let inspection): self.onInspected(from: node, tag, inspection)
         case .lock(let message): self.onLockMessage(from: node, message)
-        case .transaction(let id, let message): self.onTransaction(from: node, id, message)
+        case .transaction(let id, let message):
+            guard !self.refusesOrderedKeys(in: message) else { return self.send(node, .transaction(id, .refused)) }
+            self.onTransaction(from: node, id, message)
         case .cut(let attempt, let message): self.cuts.onMessage(from: node, attempt, message, &self)
         case .clocks(let wall, let hybrid, let others):
             self.onClocks(of: node, wall: wall, hybrid: hybrid, others: others)
@@ -80,6 +78,8 @@ extension Node {
         case .ring(let message): self.onRing(from: node, message)
         case .list(let tag, let question): self.list(question, for: node, tag)
         case .listed(let tag, let answer): self.onListed(from: node, tag, answer)
+        case .scanIndex(let tag, let question): self.serve(IndexScan(question: question, node: node, tag: tag))
+        case .indexScanned(let tag, let answer): self.queries.onAnswer(answer, from: node, tag, &self)
         case .traced(let trace, let question):
             self.traces.incoming = trace
             self.onPeer(node, question, random: &random)

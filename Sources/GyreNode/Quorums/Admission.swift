@@ -15,6 +15,10 @@ extension Node {
             if !self.deferIfForming(request, target, timeout: timeout) {
                 self.startList(list, target, timeout: timeout)
             }
+        case .query(let query):
+            if !self.deferIfForming(request, target, timeout: timeout) {
+                self.startQuery(query, target, timeout: timeout)
+            }
         case .get(let get):
             if !self.deferIfForming(request, target, timeout: timeout) {
                 self.coordinate(request, get.name, target, timeout: timeout)
@@ -69,7 +73,7 @@ extension Node {
         mayJoinRound: Bool = true
     ) {
         let needs = self.needed(by: request)
-        if let failure = self.refusal(of: request, isPossible: needs != nil) {
+        if let failure = self.refusal(of: request, name, isPossible: needs != nil) {
             if failure == .overloaded { self.counters.overloaded += 1 }
             return self.answer(target, .failed(failure))
         }
@@ -101,7 +105,7 @@ extension Node {
             {
                 return self.getUnderLock(get, target, deadline: deadline)
             }
-        case .list, .admin: break
+        case .list, .query, .admin: break
         }
         self.dispatch(request, name, route)
     }
@@ -160,7 +164,7 @@ extension Node {
                     needed: route.needed,
                     primariesNeeded: route.primariesNeeded, deadline: deadline, isStrict: route.isStrict,
                     proposal: route.proposal))
-        case .list, .admin: break
+        case .list, .query, .admin: break
         }
     }
 
@@ -181,14 +185,16 @@ extension Node {
         self.draining || self.ring.members.isEmpty || !self.isFormed || self.isBanned || self.ringChange.isClosed
     }
 
+    var invalidQuorum: Failure {
+        .badRequest("r, w, pr and pw must be between 1 and the number of replicas (n=\(self.quorums.replicasMost))")
+    }
+
     /// Returns the reason to refuse `request`, or nil if it can be admitted.
-    private mutating func refusal(of request: ClientRequest, isPossible: Bool) -> Failure? {
+    private mutating func refusal(of request: ClientRequest, _ name: ObjectName, isPossible: Bool) -> Failure? {
         if self.isNoMember { return .notMember }
         if self.inFlight >= self.options.inFlightMax, !self.isLocked(request) { return .overloaded }
-        if !isPossible {
-            return .badRequest(
-                "r, w, pr and pw must be between 1 and the number of replicas (n=\(self.quorums.replicasMost))")
-        }
+        if !isPossible { return self.invalidQuorum }
+        if name.isOrdered, let failure = self.refusalOfOrderedBuckets() { return failure }
         guard case .write(let write) = request else { return nil }
         return self.refusal(of: write)
     }

@@ -100,7 +100,7 @@ extension StorageOutcome {
         case .updated(_, _, _, let change), .merged(_, _, let change): change != nil
         case .kept: true
         case .record, .digest, .absent, .listed, .dropped, .removed, .leased, .figures, .refused, .changes, .viewed,
-            .trimmed:
+            .trimmed, .indexed:
             false
         }
     }

@@ -112,6 +112,11 @@ extension Node {
         switch request {
         case .get(let get): self.needed(by: get).map { (Needed($0.all), Needed($0.primaries)) }
         case .write(let write): self.needed(by: write, in: self.quorums)
+        case .query(let query):
+            query.reads.fits(self.quorums)
+                ? self.neededToRead(in: query.range.bucket, query.reads, primaries: .standard).map {
+                    (Needed($0.all), Needed($0.all))
+                } : nil
         case .list, .admin: (1, 0)
         }
     }

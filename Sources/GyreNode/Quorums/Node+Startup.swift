@@ -73,6 +73,7 @@ extension Node {
                 || self.awaitsLinks(toWrite: write.name.bucket)
                 || self.needsOwners(request, of: write.name, locks: false)
         case .list(let list): return self.awaitsBacklogs || self.expectsOwners(toList: list.bucket)
+        case .query(let query): return self.awaitsBacklogs || self.expectsOwners(toList: query.range.bucket)
         case .admin(let admin): return self.needsConnections(admin)
         }
     }

@@ -15,6 +15,8 @@ enum ReplyTarget: Sendable {
     case lock(UInt64)
     /// A local `ClearOperation`, and the index of the request within it.
     case clear(UInt64, place: Int)
+    /// A page of a query, and the index of the candidate within its gets.
+    case query(UInt64, place: Int)
     /// A batch received from another region, and the index of the record within it.
     case region(UInt64, place: Int)
     /// The `ClusterSurvey` that reads this cluster for the conflict check before a link to another region.
@@ -30,7 +32,7 @@ enum ReplyTarget: Sendable {
     var isClientOrPeer: Bool {
         switch self {
         case .client, .peer: true
-        case .lock, .clear, .region, .survey, .setQueue, .verification, .nobody: false
+        case .lock, .clear, .query, .region, .survey, .setQueue, .verification, .nobody: false
         }
     }
 
@@ -40,7 +42,7 @@ enum ReplyTarget: Sendable {
     /// Whether the operation may still be forwarded. An operation is forwarded at most once.
     var mayForward: Bool {
         switch self {
-        case .client, .lock, .clear, .survey, .setQueue, .verification, .nobody: true
+        case .client, .lock, .clear, .query, .survey, .setQueue, .verification, .nobody: true
         case .peer, .region: false
         }
     }

@@ -84,7 +84,7 @@ extension Node {
         case .write(.put): operation = .put
         case .write(.delete): operation = .delete
         case .get: operation = .get
-        case .list, .admin: return
+        case .list, .query, .admin: return
         }
         let slow = SlowRequest(
             operation: operation, bucket: name.bucket, token: name.token, needed: Int(forward.needed),

@@ -112,6 +112,7 @@ extension Node {
     private func diskStatus(_ figures: StorageFigures) -> NodeStatus.Disk {
         var disk = NodeStatus.Disk()
         disk.room = self.disk.room
+        disk.fullestPartitionKeys = self.usage.table.fullestPartitionKeys
         disk.tombstones = figures.tombstones
         disk.tombstonesCollected = self.counters.tombstonesCollected
         disk.collectorsMissing = UInt64(self.collectorsMissing)

@@ -17,6 +17,7 @@ struct Gate {
         case list(ListQuestion, NodeID, tag: UInt64)
         case exchange(ExchangeQuestion, partition: Int, ExchangeAsker)
         case count(ByteBuffer, ReplyTarget)
+        case index(IndexScan)
         /// A node that has lost records asks whether this node can vouch for its own.
         case gaps(NodeID, tag: UInt64, partition: Int)
     }
@@ -148,18 +149,23 @@ extension Node {
         let isStrict =
             switch question {
             case .exchange, .gaps: true
-            case .list, .count: false
+            case .list, .count, .index: false
             }
+        // A query fails if a transaction outlasts the wait, so it ignores those of other buckets.
+        let bucket: ByteBuffer? = if case .index(let scan) = question { scan.question.range.bucket } else { nil }
         let parts = self.transactions.parts.values.filter { part in
             isStrict
                 ? part.names.contains { tokens.contains($0.token) }
-                : !part.isBypassed && part.records.contains { tokens.contains($0.name.token) }
+                : !part.isBypassed
+                    && part.records.contains {
+                        tokens.contains($0.name.token) && $0.name.bucket == bucket ?? $0.name.bucket
+                    }
         }
         let filling: FillingGate? =
             switch question {
             case .exchange(.gatedRoot, _, _), .gaps: self.gate(about: tokens)
             case .exchange(_, _, let asker): self.fillingGate(for: asker.node, about: tokens)
-            case .list, .count: nil
+            case .list, .count, .index: nil
             }
         guard !parts.isEmpty || filling != nil else { return self.answer(question, isLate: false) }
         guard self.inFlight < self.options.inFlightMax else { return self.answer(question, isLate: true) }
@@ -188,6 +194,7 @@ extension Node {
         switch question {
         case .list(let question, let node, let tag): self.look(question, for: node, tag)
         case .gaps(let node, let tag, let partition): self.tellGaps(of: partition, to: node, tag: tag, isLate: isLate)
+        case .index(let scan): self.begin(scan, isLate: isLate)
         case .count(let bucket, let target): self.countKeys(of: bucket, target)
         case .exchange(let question, let partition, let asker):
             if isLate { return self.exchanges.reply(to: asker, .overloaded, &self) }

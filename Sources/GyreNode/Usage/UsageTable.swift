@@ -38,6 +38,9 @@ struct UsageTable: Sendable {
     /// The number of pages of `RestoreNote`s in the partitions that have been counted.
     var restoreNotes: UInt64 { UInt64(clamping: self.partitions.reduce(0) { $0 + ($1?.restoreNotes ?? 0) }) }
 
+    /// The largest number of keys in a partition that has been counted.
+    var fullestPartitionKeys: Int { self.partitions.map { $0?.rows.reduce(0) { $0 + $1.usage.keys } ?? 0 }.max() ?? 0 }
+
     // MARK: - Whole partitions
 
     /// Sets the counts of a partition, and cancels its scan.

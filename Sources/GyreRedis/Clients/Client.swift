@@ -206,8 +206,9 @@ public final class Client {
             }
             // A listing counts as 128 expected values, which keeps other commands from starting while it runs.
             let values = names.isEmpty ? 128 : 1
+            let keyless: OperationKind = command.flags.contains(.queries) ? .query : .other
             self.enter(
-                KeyAccess(.read, names), names.isEmpty ? .other : .get, bytes: arguments.keptBytes, values: values,
+                KeyAccess(.read, names), names.isEmpty ? keyless : .get, bytes: arguments.keptBytes, values: values,
                 in: names.first?.bucket
             ) { done in
                 job { done(self.bounded($0)) }

@@ -35,6 +35,8 @@ public final class Command: Sendable {
         static let readsAnyKey = Flags(rawValue: 1 << 24)
         /// The command does not read values.
         static let headOnly = Flags(rawValue: 1 << 13)
+        /// The command reads a range of the bucket that its first argument names.
+        static let queries = Flags(rawValue: 1 << 14)
         /// The command counts as a delete in metrics.
         static let deletes = Flags(rawValue: 1 << 15)
         /// After `MULTI`, the command runs immediately instead of being queued.
@@ -172,6 +174,7 @@ public final class Command: Sendable {
     public func permissions(for arguments: Arguments) -> Permissions? { self.permissions(self.flags(for: arguments)) }
 
     private func permissions(_ flags: Flags) -> Permissions? {
+        if flags.contains(.queries) { return [.read, .list] }
         if flags.contains(.walks) { return flags.contains(.write) ? [.write, .list] : .list }
         if flags.contains(.write) { return flags.contains(.blind) ? .write : [.read, .write] }
         if case .script = self.handler, !flags.contains(.readOnly) { return [.read, .write] }
@@ -185,6 +188,7 @@ public final class Command: Sendable {
             return [flags.contains(.noAuth) ? .nothing : flags.contains(.admin) ? .everywhere(.admin) : .login]
         }
         if flags.contains(.allDatabases) { return Database.buckets.map { .bucket(permissions, $0) } }
+        if flags.contains(.queries), self.accepts(arguments.count) { return [.bucket(permissions, arguments[1])] }
         guard self.keys.bucket != nil, self.accepts(arguments.count) else { return [.bucket(permissions, database)] }
         let buckets = self.places(arguments, database: database).map(\.bucket)
         // In any database other than the first key's, a command needs only write access.

@@ -14,7 +14,7 @@ enum SiblingCommands {
         .server("gyre.put", arity: -4, [.write, .denyOOM, .blind, .storesArgument], keys: Self.keys) {
             try Self.put($0, $1)
         },
-        Self.deleteCommand,
+        Self.deleteCommand, QueryCommand.command,
     ]
 
     static let deleteCommand: Command = .server("gyre.del", arity: -4, [.write, .blind, .deletes], keys: Self.keys) {
@@ -113,7 +113,7 @@ enum SiblingCommands {
         }
     }
 
-    private static func sibling(_ version: Version, withTTLAt now: WallTime?) -> Reply {
+    static func sibling(_ version: Version, withTTLAt now: WallTime?) -> Reply {
         // The value of a collection is an internal encoding.
         let value: Reply = version.collectionKind == nil ? .bulk(version.value) : .null
         var fields: [Reply] = [

@@ -39,10 +39,15 @@ package struct EncodedJSON: Sendable {
     }
 
     /// Appends punctuation or a literal, which is not escaped.
-    package mutating func append(raw text: String) { self.open.append(contentsOf: text.utf8) }
+    package mutating func append(raw text: String) {
+        var text = text
+        text.withUTF8 { self.open.append(contentsOf: $0) }
+    }
 
     /// Appends a part of a string, escaped but without quotes.
     package mutating func append(escaping text: String) { Self.escape(text, 0..<text.utf8.count, into: &self.open) }
+
+    package mutating func reserveCapacity(_ bytes: Int) { self.open.reserveCapacity(min(bytes, Self.chunkBytes)) }
 
     /// Appends a value.
     package mutating func append(_ json: JSONText) {

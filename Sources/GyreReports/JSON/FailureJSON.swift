@@ -8,6 +8,19 @@ extension GyreError {
     /// Like `json`, but with advice for users of the `gyre` command.
     package var commandJSON: JSONText { self.json(hint: self.commandHint) }
 
+    /// The HTTP status code of the error.
+    package var httpStatus: Int {
+        if self.isDiskFull { return 507 }
+        if self.isDenied { return 403 }
+        return switch self.code {
+        case .unavailable, .unknown, .overloaded, .timeout, .notMember, .noNodeReachable, .connectionLost, .closed: 503
+        case .tooLarge: 413
+        case .badRequest: 400
+        case .corrupt: 500
+        case .exists: 412
+        }
+    }
+
     private var httpHint: String {
         guard self.commandHint.contains("--") else { return self.commandHint }
         if self.isDenied { return "authenticate as an enabled user who has the required permission" }

@@ -105,7 +105,7 @@ package struct StatusSummary: Sendable {
         self.backups = backups
         self.regions = regions
         self.strictness = StrictnessSummary(status)
-        self.notes = [self.strictness.note, UnevenShares(status).text].compactMap { $0 }
+        self.notes = [self.strictness.note, UnevenShares(status).text, Self.crowdedPartition(status)].compactMap { $0 }
         let reach = Reachability(status, links: links)
         let first = status.reports.first
         self.first = first
@@ -134,6 +134,14 @@ package struct StatusSummary: Sendable {
         self.clusterProblems =
             Self.problems(self.rows, status, damage) + self.rebuild.problems + Self.blocked(self.rows, status, change)
             + regions.problems
+    }
+
+    /// Warns of a partition that is slow to repair, transfer and back up, because each of its Merkle leaves has
+    /// thousands of keys.
+    private static func crowdedPartition(_ status: ClusterStatus) -> String? {
+        guard let keys = status.reports.map(\.disk.fullestPartitionKeys).max(), keys >= 8_000_000 else { return nil }
+        return "one partition has \(keys) keys, which slows down its repairs and backups. "
+            + "If most of them are in one group of an ordered bucket, divide that group, for example by month"
     }
 
     /// The state of a member as one word, according to one node's record of it.
@@ -212,7 +220,8 @@ package struct StatusSummary: Sendable {
         }
         let strangers = Set(reports.flatMap(\.hints).map(\.target)).subtracting(rows.map(\.record.node))
         for node in strangers.sorted() {
-            targets.append((name: node.description, backlog: Backlog(of: node, in: reports), isFine: false))
+            let name = node == .newOwners ? "the new owners of converted keys in ordered buckets" : node.description
+            targets.append((name: name, backlog: Backlog(of: node, in: reports), isFine: false))
         }
         return targets.filter { $0.backlog.count > 0 && !$0.isFine }.map { target in
             target.backlog.count == 1

@@ -41,7 +41,7 @@ final class InboundConnection: ChannelInboundHandler, AnsweringConnection {
         var returnsMembers = false
 
         /// Whether the answer is likely to carry values.
-        var isRead: Bool { self.operation == .get || self.operation == .other || self.returnsMembers }
+        var isRead: Bool { self.operation != .put && self.operation != .delete || self.returnsMembers }
     }
 
     /// The ID in the `ConnectionTable`, by which responses are routed to this connection.

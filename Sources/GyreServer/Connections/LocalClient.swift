@@ -53,6 +53,19 @@ package final class LocalClient: Sendable {
         return promise.futureResult
     }
 
+    /// Sends requests concurrently, and returns their responses in the same order. Each has its own `timeout`. Once the
+    /// gets have returned `valueBytesMax` bytes, the remaining ones fail.
+    package func submit(all requests: [ClientRequest], timeout: TimeSpan, valueBytesMax: Int) async -> [ClientResponse]
+    {
+        let promise = self.loop.makePromise(of: [ClientResponse].self)
+        let caller = self.caller
+        self.loop.execute {
+            LocalBatch(requests, timeout: timeout, valueBytesMax: valueBytesMax, of: caller.value, promise: promise)
+                .proceed()
+        }
+        return (try? await promise.futureResult.get()) ?? requests.map { _ in .failed(.timeout) }
+    }
+
     /// Reads a key through the node's cache of collections, in order to show the members at `positions`.
     package func readPage(
         _ get: GetRequest, positions: Range<Int>, timeout: TimeSpan, trace: TraceContext?
@@ -105,7 +118,7 @@ final class LocalCaller {
 
     /// The ID in the `ConnectionTable`, by which responses are routed to this caller.
     let id: UInt64
-    private let shell: NodeShell
+    let shell: NodeShell
     private let limits: LocalClientLimits
     private var inFlight = RequestSlots<InFlight>()
     private var inFlightCount = 0

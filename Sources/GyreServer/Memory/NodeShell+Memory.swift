@@ -4,11 +4,14 @@ import NIOCore
 
 /// Limits that follow from the memory budget.
 extension NodeShell {
-    /// Replaces a value or a page of keys with `overloaded` if the memory budget has no room for it.
+    /// Replaces a value, or a page of keys or rows, with `overloaded` if the memory budget has no room for it.
     func bounded(_ response: ClientResponse) -> ClientResponse {
         if case .listed(let page) = response, !self.memory.hasRoom(for: page.names.reduce(0) { $0 + $1.readableBytes })
         {
             return .failed(.overloaded)
+        }
+        if case .queried(let page) = response {
+            return self.memory.hasRoom(for: page.bytes) ? response : .failed(.overloaded)
         }
         guard case .found(let record) = response else { return response }
         self.coming.note(record.readableBytes)

@@ -12,6 +12,7 @@ extension OperationKind {
         case .write(.put), .admin(.operate): .put
         case .write(.delete): .delete
         case .get: .get
+        case .query: .query
         case .list, .admin: .other
         }
     }
@@ -22,6 +23,7 @@ extension OperationKind {
         case .put: "put"
         case .get: "get"
         case .delete: "delete"
+        case .query: "query"
         case .other: "other"
         }
     }
@@ -34,7 +36,7 @@ enum OutcomeLabel: Int, CaseIterable {
     static func of(_ response: ClientResponse) -> OutcomeLabel {
         switch response {
         case .operated(.readTimedOut): .timeout
-        case .stored, .found, .status, .location, .explained, .repairing, .buckets, .ring, .listed, .cut,
+        case .stored, .found, .status, .location, .explained, .repairing, .buckets, .ring, .listed, .queried, .cut,
             .moment, .cleared, .access, .inquired, .operated, .takeoverView, .done:
             .done
         case .notFound: .notFound
@@ -73,7 +75,7 @@ enum PeerKind: Int, CaseIterable {
         switch message {
         case .membership, .buckets, .access, .clocks, .clockProbe: .gossip
         case .replicate, .replicated, .fetch, .fetched, .forward, .forwarded, .hint, .fetchHint, .lock, .fetchTail,
-            .behind, .transaction, .fetchDigests, .digests:
+            .behind, .transaction, .fetchDigests, .digests, .scanIndex, .indexScanned:
             .data
         case .exchange, .exchanged: .exchange
         case .traced(_, let question): PeerKind.of(question)
@@ -125,7 +127,7 @@ struct AnswerTally {
             guard case .found(let record) = response else { return }
             self.getBytes.record(UInt64(record.readableBytes))
             if let count = Siblings.versionCount(of: record) { self.siblings.record(UInt64(count)) }
-        case .delete, .other: break
+        case .delete, .query, .other: break
         }
     }
 }

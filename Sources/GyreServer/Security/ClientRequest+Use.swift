@@ -17,6 +17,7 @@ extension ClientRequest {
             return use
         case .get(let get): return RequestUse("get", needs: need, .read, bucket: get.name.bucket, key: get.name.key)
         case .list(let list): return RequestUse("list", needs: need, .read, bucket: list.bucket)
+        case .query(let query): return RequestUse("query", needs: need, .read, bucket: query.range.bucket)
         case .admin(.clear(let clear)): return RequestUse("clear", needs: need, .change, bucket: clear.bucket)
         case .admin(.cut): return RequestUse("backup", needs: need)
         case .admin(.moment): return RequestUse("moment", needs: need)

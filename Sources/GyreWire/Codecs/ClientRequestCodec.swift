@@ -28,6 +28,7 @@ import NIOCore
 /// - 0x32 key counts: counted bucket (≤ 255)
 /// - 0x33 changes: counted feed request (≤ 1 MiB)
 /// - 0x34 takeover view
+/// - 0x35 query: see `QueryRequest`
 ///
 /// Several requests share these fields:
 ///
@@ -57,6 +58,7 @@ extension ClientRequest {
         static let keyCounts: UInt8 = 0x32
         static let changes: UInt8 = 0x33
         static let takeoverView: UInt8 = 0x34
+        static let query: UInt8 = 0x35
         // These have the layout of `put` or `delete`. They are separate kinds
         // because no flag bit is free.
         static let putIfUnchanged: UInt8 = 0x26
@@ -80,6 +82,9 @@ extension ClientRequest {
         case .list(let request):
             buffer.writeInteger(Kind.list)
             try request.encode(into: &buffer)
+        case .query(let request):
+            buffer.writeInteger(Kind.query)
+            request.encode(into: &buffer)
         case .admin(let request): try Self.encode(request, into: &buffer)
         }
     }
@@ -156,6 +161,7 @@ extension ClientRequest {
         case Kind.takeoverView: self = .admin(.takeoverView)
         case Kind.ring: self = .admin(.ring(try RingRequest(decoding: &buffer)))
         case Kind.list: self = .list(try ListRequest(decoding: &buffer))
+        case Kind.query: self = .query(try QueryRequest(decoding: &buffer))
         case Kind.moment:
             let date = try buffer.readFlag() ? HybridTime(rawValue: try buffer.readFixed()) : nil
             self = .admin(.moment(after: date))

@@ -21,6 +21,7 @@ import NIOCore
 /// - 0x31 surveyed: as 11, then a context (1 to 65,536 entries)
 /// - 0x32 done
 /// - 0x33 takeover view: see `TakeoverView`
+/// - 0x34 queried: see `QueryAnswer`
 extension ClientResponse {
     private enum Kind {
         // On the wire; never renumber.
@@ -39,6 +40,7 @@ extension ClientResponse {
         static let surveyed: UInt8 = 0x31
         static let done: UInt8 = 0x32
         static let takeoverView: UInt8 = 0x33
+        static let queried: UInt8 = 0x34
     }
 
     /// Appends the kind, followed by its fields.
@@ -63,6 +65,9 @@ extension ClientResponse {
             report.encode(into: &buffer)
         case .listed(let page):
             buffer.writeInteger(Kind.listed)
+            try page.encode(into: &buffer)
+        case .queried(let page):
+            buffer.writeInteger(Kind.queried)
             try page.encode(into: &buffer)
         case .cut(let response):
             buffer.writeInteger(Kind.cut)
@@ -99,6 +104,7 @@ extension ClientResponse {
         case Kind.failed: self = .failed(try Failure(decoding: &buffer))
         case Kind.ring: self = .ring(try RingReport(decoding: &buffer))
         case Kind.listed: self = .listed(try ListedNames(decoding: &buffer))
+        case Kind.queried: self = .queried(try QueryAnswer(decoding: &buffer))
         case Kind.cut: self = .cut(try CutResponse(decoding: &buffer))
         case Kind.moment: self = .moment(try Moment(decoding: &buffer, isExact: false))
         case Kind.exactMoment: self = .moment(try Moment(decoding: &buffer, isExact: true))

@@ -41,6 +41,8 @@ import NIOCore
 /// - 0x44 fetchDigests: u64 tag, varint count, names
 /// - 0x45 digests: u64 tag, varint count, u64 digests
 /// - 0x46 redis: Redis message
+/// - 0x47 scanIndex: u64 tag, index question
+/// - 0x48 indexScanned: u64 tag, index answer
 ///
 /// Some of these need an explanation:
 ///
@@ -80,6 +82,8 @@ extension PeerMessage {
         case .ring: .ring
         case .list: .list
         case .listed: .listed
+        case .scanIndex: .scanIndex
+        case .indexScanned: .indexScanned
         case .traced: .traced
         case .lock: .lock
         case .transaction: .transaction
@@ -144,6 +148,8 @@ extension PeerMessage {
         case .ring(let message): message.encode(into: &buffer)
         case .list(_, let question): try question.encode(into: &buffer)
         case .listed(_, let answer): try answer.encode(into: &buffer)
+        case .scanIndex(_, let question): question.encode(into: &buffer)
+        case .indexScanned(_, let answer): try answer.encode(into: &buffer)
         case .redis(let message): message.encode(into: &buffer)
         case .lock(let message): message.encode(into: &buffer)
         case .region(let message): message.encode(into: &buffer)
@@ -168,7 +174,7 @@ extension PeerMessage {
             .hint(let tag, _, _, _), .fetchHint(let tag, _, _, _), .exchange(let tag, _, _, _),
             .exchanged(let tag, _, _), .inspect(let tag, _), .inspected(let tag, _), .list(let tag, _),
             .listed(let tag, _), .cut(let tag, _), .clockProbe(let tag, _), .fetchDigests(let tag, _),
-            .digests(let tag, _):
+            .digests(let tag, _), .scanIndex(let tag, _), .indexScanned(let tag, _):
             tag
         case .membership, .repair, .buckets, .access, .ring, .redis, .lock, .tombstones, .clocks, .traced,
             .transaction, .region, .strictness:
@@ -266,6 +272,8 @@ extension PeerMessage {
         case .inspected: return .inspected(tag: tag, try Inspection(decoding: &buffer))
         case .list: return .list(tag: tag, try ListQuestion(decoding: &buffer))
         case .listed: return .listed(tag: tag, try ListAnswer(decoding: &buffer))
+        case .scanIndex: return .scanIndex(tag: tag, try IndexQuestion(decoding: &buffer))
+        case .indexScanned: return .indexScanned(tag: tag, try IndexAnswer(decoding: &buffer))
         case .cut: return .cut(attempt: tag, try CutMessage(decoding: &buffer))
         case .clockProbe: return .clockProbe(tag: tag, try ClockProbe(decoding: &buffer))
         case .hello, .helloReply, .clientRequest, .clientResponse, .restoreRequest, .membership, .repair, .buckets,

@@ -43,7 +43,7 @@ public enum Frame: Hashable, Sendable {
         case .replicate, .replicated, .fetch, .fetched, .forward, .forwarded, .membership, .hint, .fetchHint,
             .exchange, .exchanged, .repair, .inspect, .inspected, .buckets, .ring, .list, .listed, .traced,
             .lock, .clocks, .tombstones, .access, .published, .fetchTail, .behind, .transaction, .region, .strictness,
-            .cut, .clockProbe, .fetchDigests, .digests, .redis:
+            .cut, .clockProbe, .fetchDigests, .digests, .redis, .scanIndex, .indexScanned:
             self = .peer(try PeerMessage(kind: kind, decoding: &payload))
         case .batch: self = .batch(try MessageBatch.messages(decoding: &payload))
         }

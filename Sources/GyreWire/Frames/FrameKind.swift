@@ -82,6 +82,10 @@ public enum FrameKind: UInt8, Sendable, CaseIterable {
     case digests = 0x45
     /// `PeerMessage.redis`.
     case redis = 0x46
+    /// `PeerMessage.scanIndex`.
+    case scanIndex = 0x47
+    /// `PeerMessage.indexScanned`.
+    case indexScanned = 0x48
 
     /// Whether this kind is valid only during the handshake.
     public var isHandshake: Bool { self == .hello || self == .helloReply }

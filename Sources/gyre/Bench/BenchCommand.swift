@@ -42,6 +42,7 @@ struct BenchCommand: AsyncParsableCommand {
               mixed   50% gets, 50% puts
               put     puts only
               get     gets only
+              range   queries of 60 consecutive keys, in the bucket 'bench@ordered'
               a       50% gets, 50% puts
               b       95% gets, 5% puts
               c       gets only
@@ -53,7 +54,7 @@ struct BenchCommand: AsyncParsableCommand {
             request waits during a stall.
 
             Before measuring, the benchmark loads the keys so that gets find them. Workloads 'a', 'b', 'd' and 'f' \
-            load all keys. Workloads 'get' and 'c' load only the missing keys, and 'put' loads none. Workload 'mixed' \
+            load all keys. Workloads 'get', 'range' and 'c' load only the missing keys, and 'put' loads none. Workload 'mixed' \
             loads all keys, but skips this step if the data exceeds 100,000 keys or 128 MiB.
             """
     )
@@ -92,8 +93,13 @@ struct BenchCommand: AsyncParsableCommand {
     @Option(help: "Random seed for keys and operations. The same seed produces the same requests.")
     var seed: UInt64 = 42
     @Option(
-        help: "Bucket to use. With --resp, this is a key prefix instead: the keys are BUCKET:key0, BUCKET:key1, ...")
-    var bucket = BenchSettings.defaultBucket
+        name: .customLong("bucket"),
+        help: """
+            Bucket to use. With --resp, this is a key prefix instead: the keys are BUCKET:key0, BUCKET:key1, ... \
+            Default: bench.
+            """
+    )
+    var chosenBucket: String?
     @Option(
         help: """
             Whether all clients share one connection to each node, as in the Swift client library, or each client \
@@ -131,6 +137,9 @@ struct BenchCommand: AsyncParsableCommand {
         completion: .file(), transform: HomePath.expanded)
     var compare: String?
     @OptionGroup var cluster: ClusterOptions
+
+    var ownBucket: String { self.workload == .range ? BenchSettings.defaultOrderedBucket : BenchSettings.defaultBucket }
+    var bucket: String { self.chosenBucket ?? self.ownBucket }
 
     func run() async throws {
         try await reportingFailures(json: self.cluster.json) {
@@ -198,7 +207,7 @@ struct BenchCommand: AsyncParsableCommand {
         if self.noLoad { return nil }
         switch self.workload {
         case .put: return nil
-        case .get, .c: return .insert
+        case .get, .c, .range: return .insert
         case .a, .b, .d, .f: return .put
         case .mixed:
             // The default workload loads its keys only if that is quick.
@@ -222,6 +231,11 @@ struct BenchCommand: AsyncParsableCommand {
             throw CommandFailure(.usage, "use either --ops or --duration, not both")
         }
         if self.load, self.noLoad { throw CommandFailure(.usage, "use either --load or --no-load, not both") }
+        if self.workload == .range, !self.resp.isEmpty || !OrderedBucket.isName(ByteBuffer(string: self.bucket)) {
+            throw CommandFailure(
+                .usage,
+                "the workload 'range' needs a bucket whose name ends in @ordered, and cannot be used with --resp")
+        }
         if !self.resp.isEmpty, self.r != nil || self.w != nil {
             throw CommandFailure(
                 .usage,

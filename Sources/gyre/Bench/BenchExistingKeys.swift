@@ -39,7 +39,7 @@ extension BenchCommand {
         for address in settings.respSlots.isEmpty ? settings.resp : settings.respSlots.addresses {
             try await self.protectKeys(at: address, settings, options)
         }
-        guard settings.resp.isEmpty, self.bucket != BenchSettings.defaultBucket else { return }
+        guard settings.resp.isEmpty, self.bucket != self.ownBucket else { return }
         let client = try GyreClient(nodes: target.nodes, options: options)
         let remedy = "omit --bucket, or add --overwrite to replace any existing keys"
         let foreignKey: String?
@@ -62,7 +62,7 @@ extension BenchCommand {
         var cursor: String?
         repeat {
             let page = try await client.keys(bucket: self.bucket, prefix: ByteBuffer(string: prefix), cursor: cursor)
-            let keys = page.names.map { String(buffer: $0) }.filter { self.mayWrite($0, prefix: prefix) }
+            let keys = page.names.map { String(buffer: $0) }.filter { self.mayWrite($0, settings) }
             for start in stride(from: 0, to: keys.count, by: Self.readsAtOnce) {
                 for (key, result) in await client.get(
                     bucket: self.bucket, keys: keys[start...].prefix(Self.readsAtOnce))
@@ -108,7 +108,7 @@ extension BenchCommand {
             let reply = try await connection.exchange([scan])[0]
             guard case .array(let page) = reply, page.count == 2, case .bulk(let next) = page[0], case .array = page[1]
             else { throw SourceConnection.refusal(of: "SCAN", reply, by: server) }
-            let keys = page[1].strings.filter { self.mayWrite(String(buffer: $0), prefix: prefix) }
+            let keys = page[1].strings.filter { self.mayWrite(String(buffer: $0), settings) }
             let starts = try await connection.exchange(keys.map { [ByteBuffer(string: "GETRANGE"), $0] + range })
             for (key, start) in zip(keys, starts) {
                 switch start {
@@ -140,8 +140,9 @@ extension BenchCommand {
         return start.isEmpty ? self.valueSize.bytes == 0 : Self.signature.readableBytesView.starts(with: start)
     }
 
-    private func mayWrite(_ key: String, prefix: String) -> Bool {
-        guard let number = UInt64(key.dropFirst(prefix.count)), key == "\(prefix)\(number)" else { return false }
+    private func mayWrite(_ key: String, _ settings: BenchSettings) -> Bool {
+        let digits = key.dropFirst(settings.keyPrefix.count).filter { $0 != "/" }
+        guard let number = UInt64(digits), key == settings.key(number) else { return false }
         return number < self.keys || self.workload.addsKeys
     }
 }

@@ -5,6 +5,8 @@ enum BenchOperation: String, CaseIterable, Sendable {
     /// A put that overwrites.
     case put
     case get
+    /// A query for `BenchSettings.rangeRows` consecutive keys.
+    case range
     /// A get, then a put with the context it returned.
     case readModifyWrite = "rmw"
     /// A put of a key that does not exist yet. Used only to load keys.
@@ -15,17 +17,20 @@ enum BenchOperation: String, CaseIterable, Sendable {
 
 /// Named mixes of operations; the letters are those of YCSB (Cooper et al., SoCC 2010).
 enum BenchWorkload: String, CaseIterable, Sendable {
-    case put, get, mixed, a, b, c, d, f
+    case put, get, mixed, range, a, b, c, d, f
 
     /// The percentage of operations that are gets. The remaining operations are `other`.
     var readPercent: UInt64 {
         switch self {
         case .put: 0
-        case .get, .c: 100
+        case .get, .c, .range: 100
         case .mixed, .a, .f: 50
         case .b, .d: 95
         }
     }
+
+    /// The operation by which the workload reads.
+    var read: BenchOperation { self == .range ? .range : .get }
 
     /// The operation that the workload runs besides gets.
     var other: BenchOperation { self == .f ? .readModifyWrite : .put }
@@ -36,7 +41,7 @@ enum BenchWorkload: String, CaseIterable, Sendable {
             self.other == .readModifyWrite ? "read-modify-writes (rmw)" : self.addsKeys ? "puts of new keys" : "puts"
         switch self.readPercent {
         case 0: return "100% \(others)"
-        case 100: return "100% gets"
+        case 100: return self == .range ? "queries of \(BenchSettings.rangeRows) rows" : "100% gets"
         case let percent: return "\(percent)% gets, \(100 - percent)% \(others)"
         }
     }
@@ -47,7 +52,7 @@ enum BenchWorkload: String, CaseIterable, Sendable {
     /// The default key distribution. The lettered workloads use the same distributions as in YCSB.
     var distribution: BenchDistribution {
         switch self {
-        case .put, .get, .mixed: .uniform
+        case .put, .get, .mixed, .range: .uniform
         case .a, .b, .c, .f: .zipfian
         case .d: .latest
         }

@@ -11,6 +11,10 @@ import NIOCore
 struct BenchSettings: Sendable {
     /// The default bucket, whose keys belong to the benchmark.
     static let defaultBucket = "bench"
+    static let defaultOrderedBucket = Self.defaultBucket + OrderedBucket.suffix
+    /// The number of rows that a query of the workload `range` reads, and the number of keys in each of its groups.
+    static let rangeRows: UInt64 = 60
+    static let groupKeys: UInt64 = 1_000
 
     /// The TLS options, or nil for unencrypted connections.
     var tls: TLSOptions?
@@ -55,6 +59,13 @@ struct BenchSettings: Sendable {
     /// separate the keys from an application's.
     var keyPrefix: String { self.resp.isEmpty ? "key" : "\(self.bucket):key" }
 
+    /// The key with this number. The workload `range` has keys such as `key12/007`.
+    func key(_ number: UInt64) -> String {
+        guard self.workload == .range else { return "\(self.keyPrefix)\(number)" }
+        let (group, place) = number.quotientAndRemainder(dividingBy: Self.groupKeys)
+        return "\(self.keyPrefix)\(group)/\(String(Self.groupKeys + place).dropFirst())"
+    }
+
     /// Returns the value that the benchmark writes to every key. It is independent of `--seed`, and a shorter value is
     /// a prefix of a longer one, so that a later run can recognize it.
     static func value(bytes: Int) -> ByteBuffer {
@@ -83,7 +94,6 @@ final class BenchRunner {
     private var random: SeededRandom
     private var chooser: KeyChooser
     private let bucket: ByteBuffer
-    private let keyPrefix: String
     private let value: ByteBuffer
     private let clientID: UInt64
     private var sequence: UInt64 = 0
@@ -118,7 +128,6 @@ final class BenchRunner {
             workload: settings.workload, distribution: settings.isMeasured ? settings.distribution : .uniform,
             keyCount: settings.keys)
         self.bucket = ByteBuffer(string: settings.bucket)
-        self.keyPrefix = settings.keyPrefix
         self.value = BenchSettings.value(bytes: settings.valueBytes)
         var options = ClientOptions()
         options.name = "gyre-bench"
@@ -259,24 +268,38 @@ final class BenchRunner {
             key = self.issued
         } else {
             let reads = self.random.below(100) < self.settings.workload.readPercent
-            operation = reads ? .get : self.settings.workload.other
+            operation = reads ? self.settings.workload.read : self.settings.workload.other
             key = self.chooser.next(operation, of: client, random: &self.random)
         }
         self.issued += 1
         if intended >= self.measuredFrom { self.measured += 1 }
-        guard let name = try? ObjectName(bucket: self.bucket, key: ByteBuffer(string: "\(self.keyPrefix)\(key)")) else {
+        guard let name = try? ObjectName(bucket: self.bucket, key: ByteBuffer(string: self.settings.key(key))) else {
             return
         }
         self.running += 1
         if operation == .insert { return self.insert(name, number: key, client, intended) }
-        if operation != .get { self.noteWritten(key) }
+        if operation != self.settings.workload.read { self.noteWritten(key) }
         if !self.respClients.isEmpty { return self.submit(name.key, operation, client, intended) }
         switch operation {
         case .put, .insert: self.submit(self.put(name, .overwrite), operation, client, intended)
         case .get: self.submit(.get(GetRequest(name: name, reads: self.settings.reads)), .get, client, intended)
+        case .range: self.submit(self.query(around: key), .range, client, intended)
         case .readModifyWrite: self.readModifyWrite(name, client, intended)
         case .delete: self.delete(name, client, intended)
         }
+    }
+
+    /// A query that includes the key `number`, and lies within its group and within the loaded keys.
+    private func query(around number: UInt64) -> ClientRequest {
+        let start = number - number % BenchSettings.groupKeys
+        let end = min(start + BenchSettings.groupKeys, self.settings.keys, number + BenchSettings.rangeRows)
+        let first = end - min(BenchSettings.rangeRows, end - start)
+        var request = QueryRequest(
+            IndexRange(
+                keysOf: self.bucket, prefix: ByteBuffer(), from: ByteBuffer(string: self.settings.key(first)),
+                to: ByteBuffer(string: self.settings.key(end - 1)), isReversed: false))
+        request.reads = self.settings.reads
+        return .query(request)
     }
 
     private func noteWritten(_ key: UInt64) { if self.settings.cleans { self.written.insert(key) } }
@@ -318,6 +341,7 @@ final class BenchRunner {
     private static func result(_ result: Result<ClientResponse, GyreError>) -> BenchResult {
         switch result {
         case .success(.notFound): .notFound
+        case .success(.queried(let page)) where page.rows.isEmpty: .notFound
         case .success: .done
         case .failure(let error): .failed(error.name)
         }
@@ -333,6 +357,7 @@ final class BenchRunner {
         }
         switch operation {
         case .put, .insert: server.send(key, { $0.set(key, self.value, $1) }, finish)
+        case .range: preconditionFailure("the settings do not allow queries with --resp")
         case .get: server.send(key, { $0.get(key, $1) }, finish)
         case .delete: server.send(key, { $0.delete(key, $1) }, finish)
         case .readModifyWrite:

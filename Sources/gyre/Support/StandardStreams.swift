@@ -1,6 +1,8 @@
 import Glibc
 import GyreImportExport
+import GyreReports
 import GyreSystem
+import NIOCore
 
 /// Standard input, output and error, without Foundation. All text output goes through this type. Control characters are
 /// escaped on a terminal, and written unchanged to a pipe or file.
@@ -39,6 +41,20 @@ enum StandardStreams {
     static func write(_ bytes: some Sequence<UInt8>) {
         guard !self.writeAll(Array(bytes), to: STDOUT_FILENO) else { return }
         Glibc.exit(errno == EPIPE ? 0 : 74)
+    }
+
+    /// Writes a document to standard output, one piece at a time.
+    static func write(_ document: ValuesDocument) {
+        var buffer = ByteBuffer()
+        for index in 0..<document.pieceCount {
+            buffer.clear()
+            document.write(piece: index, into: &buffer)
+            guard self.isTerminal else {
+                self.write(buffer.readableBytesView)
+                continue
+            }
+            self.write(TerminalText.escaped(String(buffer: buffer), keeping: ["\n"]).utf8)
+        }
     }
 
     /// Writes a line to standard output.

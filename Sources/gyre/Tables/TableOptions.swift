@@ -42,20 +42,21 @@ struct TableOptions: ParsableArguments {
 
     /// Returns the format combined with the other flags, or nil for another kind of file. Throws for a flag that would
     /// have no effect.
-    func style(for path: String, keyColumn: String? = nil, implied: TableFormat? = nil) throws -> TableStyle? {
+    func style(for path: String, keyColumns: [String] = [], implied: TableFormat? = nil) throws -> TableStyle? {
         let format = implied ?? self.format(for: path)
         guard format == .csv || self.delimiter == nil && !self.plain else {
             throw ValidationError("--delimiter and --plain apply only to CSV; name the file *.csv, or add --format csv")
         }
         guard var style = format.map(TableStyle.init) else {
-            if self.chosen == nil, keyColumn == nil { return nil }
+            if self.chosen == nil, keyColumns.isEmpty { return nil }
             throw ValidationError(
                 "--bucket and --key-column apply only to JSON Lines and CSV; name the file "
                     + "*.jsonl or *.csv, or add --format"
             )
         }
         style.delimiter = self.delimiter == "tab" ? 9 : self.delimiter?.utf8.first
-        (style.isPlain, style.keyColumn) = (self.plain, keyColumn)
+        style.isPlain = self.plain
+        style.keyColumns = keyColumns.map(KeyColumn.init)
         style.bucket = self.chosen
         return style
     }

@@ -28,11 +28,13 @@ struct ImportCommand: AsyncParsableCommand {
     @OptionGroup(title: "JSON Lines and CSV") var table: TableOptions
     @Option(
         help: """
-            Column or JSON field that holds the key, for files that do not use the layout of 'gyre export'. Each CSV \
-            row is stored as a hash, and each JSON object is stored unchanged. Use '' for an unnamed first column.
+            Column or JSON field that holds the key, for files that do not use the layout of 'gyre export'. Repeat it \
+            to join several columns with slashes. Append :time to a timestamp, or :int to an integer, to make it sort \
+            correctly. Each JSON object is stored unchanged. Each CSV row is stored as a hash, or as a JSON object in \
+            an ordered bucket. Use '' for an unnamed first column.
             """
     )
-    var keyColumn: String?
+    var keyColumn: [String] = []
     @Option(help: "Comma-separated names of the columns, for a CSV file without a header.") var columns: String?
     @Flag(help: "Read the text format of PostgreSQL's COPY, with tabs and backslash escapes, instead of CSV.")
     var postgresText = false
@@ -81,7 +83,7 @@ struct ImportCommand: AsyncParsableCommand {
 
     func run() async throws {
         let implied: TableFormat? = self.postgresText ? .csv : nil
-        guard var style = try self.table.style(for: self.uncompressedName, keyColumn: self.keyColumn, implied: implied)
+        guard var style = try self.table.style(for: self.uncompressedName, keyColumns: self.keyColumn, implied: implied)
         else {
             guard self.encoding == nil else {
                 throw ValidationError(

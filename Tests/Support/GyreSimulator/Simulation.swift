@@ -28,7 +28,7 @@ package enum Simulation {
         if options.regions > 1 { return RegionRun.run(options) }
         let world =
             switch options.workload {
-            case .mixed: SimWorld(options: options)
+            case .mixed, .ordered: SimWorld(options: options)
             case .strict: SimWorld(strict: options)
             case .backup: SimWorld(backup: options)
             }
@@ -114,6 +114,7 @@ extension SimWorld {
         if self.plan.setsBuckets { try self.convergeBuckets() }
         if self.plan.managesUsers { try self.convergeAccess() }
         try self.awaitHandoff()
+        if self.plan.queries { try self.awaitIndexEntries() }
         try self.awaitEquality()
         let collected = self.marks[.tombstoneCollected]
         let hasExpiringValue = self.redisNames.contains { name in

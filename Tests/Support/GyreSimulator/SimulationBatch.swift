@@ -66,11 +66,13 @@ package struct SimulationBatch: Sendable {
     /// The coverage marks that no run reached, sorted by name. They are gaps in the test coverage.
     package func unmetMarks(of options: SimulationOptions) -> [CoverageMark] {
         var special = CoverageMark.ofAddresses + CoverageMark.ofStrictKeys + CoverageMark.ofBackups
+        special += CoverageMark.ofQueries
         if !options.faults.contains(.fullDisk) { special.append(.diskFilled) }
         if !options.faults.contains(.shutdown) { special.append(.shutDown) }
         var expected = CoverageMark.allCases.filter { !special.contains($0) }
         if options.faults.contains(.addresses) { expected = CoverageMark.ofAddresses }
         if options.faults.contains(.marks) { expected = [.changeCanceled, .canceledTooLate, .canceledByLoss] }
+        if options.workload == .ordered { expected = CoverageMark.ofQueries }
         if options.workload == .strict { expected = CoverageMark.ofStrictKeys }
         if options.workload == .backup { expected = CoverageMark.ofBackups }
         return expected.filter { self.marks[$0] == nil }.sorted()

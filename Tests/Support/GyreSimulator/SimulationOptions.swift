@@ -68,6 +68,8 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
 package enum WorkloadKind: String, Hashable, Sendable, CaseIterable {
     /// Puts, gets and deletes with any quorums, and in some runs listings, races, users and Redis commands.
     case mixed
+    /// The same in an ordered bucket, with queries and without upgrades.
+    case ordered
     /// Only Redis clients of a strict database, whose history must be linearizable.
     case strict
     /// Redis clients that move money, keys and jobs, and backups that must be consistent.
@@ -154,6 +156,10 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case writeStored
     /// A listing was read to its end.
     case listedWhole
+    /// A query within one group was read to its end.
+    case queriedOneGroup
+    /// A query that spans groups was read to its end.
+    case queriedAllGroups
     /// A bucket clear ran to completion.
     case clearedWhole
     /// One client won a `Race` for a key, and another was told that it had lost.
@@ -373,6 +379,9 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case backupOfLongList
     /// An attempt at a cut failed because a node was late.
     case cutRepeated
+
+    /// The marks that only runs of the ordered workload can reach.
+    package static let ofQueries: [CoverageMark] = [.queriedOneGroup, .queriedAllGroups]
 
     /// The marks that only runs of the backup workload can reach.
     package static let ofBackups: [CoverageMark] = [

@@ -95,6 +95,8 @@ struct SimulationPlan: Sendable {
     var replacesConnections = false
     /// Whether clients list the bucket now and then.
     var lists = false
+    /// Whether the bucket is ordered, and clients query it.
+    var queries = false
     /// Whether clients occasionally clear the bucket. They then send no other deletes.
     var clears = false
     /// The maximum downtime of a crashed node, in milliseconds. In long runs it can be minutes.
@@ -274,6 +276,19 @@ struct SimulationPlan: Sendable {
         // Most upgrades finish while clients are still working, and some are still in progress when the run ends.
         let restarts = Int64(self.nodeCount) * random.within(1...4)
         self.upgradeInterval = .milliseconds(Int64(options.virtualSeconds) * 1_000 / restarts)
+    }
+
+    /// Makes the bucket ordered. Its many keys are written seldom, so that owners often differ in which ones exist.
+    mutating func drawQueries(for bug: PlantedBug?, _ random: inout SeededRandom) {
+        self.queries = true
+        self.bucket += OrderedBucket.suffix
+        self.keyCount = Int(random.within(16...96))
+        // With more than 1,024 partitions, a group spans several.
+        if self.nodeCount <= 3, self.spareCount == 0, random.chance(1, in: 16) { self.partitionCount = 2_048 }
+        // Without hints, an owner learns of a missed write only through read repair or anti-entropy.
+        guard !self.isGentle, bug != nil || random.chance(1, in: 3) else { return }
+        (self.isSloppy, self.hintBytesMax, self.exchangeInterval) = (false, 0, .seconds(30))
+        self.comparesMissedWrites = false
     }
 
     /// Draws the mode of the Redis database. With majority quorums, it uses ballots while it has no fallbacks.

@@ -43,9 +43,10 @@ struct SimulateCommand: AsyncParsableCommand {
 
     @Option(
         help: """
-            What the clients do: mixed, strict or backup. The strict workload runs only Redis clients on a strict \
-            database, and checks that their history is linearizable. The backup workload takes backups while Redis \
-            clients run transactions, and checks that each backup is consistent.
+            What the clients do: mixed, ordered, strict or backup. The ordered workload adds queries to the mixed one. \
+            The strict workload runs only Redis clients on a strict database, and checks that their history is \
+            linearizable. The backup workload takes backups while Redis clients run transactions, and checks that \
+            each backup is consistent.
             """)
     var workload = "mixed"
 
@@ -149,6 +150,10 @@ struct SimulateCommand: AsyncParsableCommand {
                     + "--scenario or --faults addresses")
         }
         if options.workload == .backup { return try self.validateBackupWorkload(options, isOneCluster: isOneCluster) }
+        if options.workload == .ordered, !isOneCluster || self.faults.split(separator: ",").contains("upgrade") {
+            throw ValidationError(
+                "--workload ordered cannot be used with --regions, --scenario, or the faults addresses and upgrade")
+        }
         guard options.workload == .strict else {
             if options.faults.contains(.pause) {
                 throw ValidationError("--faults pause requires --workload strict or backup")
@@ -253,8 +258,9 @@ struct SimulateCommand: AsyncParsableCommand {
             options.regions = max(self.regions, plantedBug?.isOfRegions ?? false ? 2 : 1)
             options.workload = plantedBug?.needsStrictWorkload ?? false ? .strict : try self.workloadKind()
             if plantedBug?.isOfBackups ?? false { options.workload = .backup }
+            if plantedBug?.isOfQueries ?? false { options.workload = .ordered }
             options.tracedKey = self.traceKey
-            if options.workload != .mixed, self.faults == "all" { options.faults.insert(.pause) }
+            if [.strict, .backup].contains(options.workload), self.faults == "all" { options.faults.insert(.pause) }
             return options
         } catch let error as SimulationError {
             switch error {
@@ -268,7 +274,7 @@ struct SimulateCommand: AsyncParsableCommand {
 
     private func workloadKind() throws -> WorkloadKind {
         guard let kind = WorkloadKind(rawValue: self.workload) else {
-            throw ValidationError("--workload must be mixed, strict or backup, not '\(self.workload)'")
+            throw ValidationError("--workload must be mixed, ordered, strict or backup, not '\(self.workload)'")
         }
         return kind
     }

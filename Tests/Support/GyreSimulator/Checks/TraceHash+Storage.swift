@@ -36,6 +36,8 @@ extension TraceHash {
             self.record(70, name.token.rawValue, expiredBefore.milliseconds, datedSince.word)
             self.record(retires.word)
         case .endings(_, let range): self.record(range)
+        case .index(_, let range, let countMax):
+            self.record(94, StableHash.xxh3(range.lower), range.isReversed.word, UInt64(countMax))
         case .remove(_, let objects):
             for (name, digest) in objects { self.record(71, name.token.rawValue, digest?.rawValue ?? 0) }
         case .view(_, let number, let request):

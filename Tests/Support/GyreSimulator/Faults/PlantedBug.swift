@@ -263,6 +263,21 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case dropFetched
     /// A node fetches its partitions before all participants write to both rings.
     case compareEarly
+    /// A query asks only one owner.
+    case queryOneOwner
+    /// A query takes only the entries that all owners have.
+    case intersectEntries
+    /// A query takes entries beyond the position at which an owner's answer was cut off.
+    case ignoreCutOff
+    /// A query returns an owner's record without confirming it with a get.
+    case trustEntries
+    /// The answers of a node count for queries although a salvage has removed index entries.
+    case countIncompleteIndex
+
+    /// Whether the bug concerns queries, and so requires the ordered workload.
+    package var isOfQueries: Bool {
+        [.queryOneOwner, .intersectEntries, .ignoreCutOff, .trustEntries, .countIncompleteIndex].contains(self)
+    }
 
     /// Whether the bug concerns the marks of a ring change, and so requires `MarkWorld`.
     package var isOfMarks: Bool {
@@ -283,7 +298,9 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     }
 
     /// Whether the bug concerns salvaged stores.
-    package var isOfSalvage: Bool { [.keepSuspects, .forgetGap, .closeGapEarly, .keepAuthor].contains(self) }
+    package var isOfSalvage: Bool {
+        [.keepSuspects, .forgetGap, .closeGapEarly, .keepAuthor, .countIncompleteIndex].contains(self)
+    }
 
     /// Whether the bug concerns backups, and so requires the backup workload.
     package var isOfBackups: Bool {

@@ -77,6 +77,9 @@ extension SimWorld {
     /// Falsifies a response: it hides one sibling while keeping the full context, or misleads a clear.
     func tampered(_ response: ClientResponse, to operation: ClientOperation) -> ClientResponse {
         if self.options.plantedBug?.isOfClears ?? false { return self.tamperedForClear(response) }
+        if self.options.plantedBug == .trustEntries, case .queried(let page) = response {
+            return .queried(self.unconfirmed(page))
+        }
         guard self.options.plantedBug == .contextTooWide, case .found(let bytes) = response,
             let siblings = try? Siblings(encoded: bytes), siblings.versions.count > 1,
             let fewer = Siblings(context: siblings.context, versions: Array(siblings.versions.dropLast()))

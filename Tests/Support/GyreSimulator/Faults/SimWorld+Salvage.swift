@@ -115,6 +115,7 @@ extension SimWorld {
         gaps.salvages = [1]
         if self.options.plantedBug == .forgetGap { gaps.ranges = [] }
         if self.options.plantedBug == .keepSuspects { machine.disk.restore(suspects) }
+        if self.plan.queries { machine.disk.loseIndexEntries() }
         let losesTrees = !self.salvages.isWidespread && self.faultRandom.chance(1, in: 4)
         machine.disk.finishSalvage(
             gaps, suspects: self.options.plantedBug == nil ? suspects : [], losingTrees: losesTrees)

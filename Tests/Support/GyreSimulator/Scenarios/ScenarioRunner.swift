@@ -241,7 +241,7 @@ struct ScenarioStage {
         case .found(let record):
             guard let siblings = try? Siblings(encoded: record) else { return }
             self.contexts[name, default: [:]][key] = siblings.context
-        case .status, .location, .explained, .repairing, .buckets, .ring, .listed, .cut, .moment, .cleared,
+        case .status, .location, .explained, .repairing, .buckets, .ring, .listed, .queried, .cut, .moment, .cleared,
             .access, .inquired, .takeoverView, .done, .operated, .failed, nil:
             break
         }

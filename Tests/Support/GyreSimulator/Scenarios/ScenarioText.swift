@@ -27,7 +27,7 @@ enum ScenarioText {
             return "compared \(counts.compared) of \(counts.planned), differed \(counts.keysDiffering), "
                 + "repaired \(counts.keysRepaired), failed \(counts.failed)\(missing)\(isOver ? ", over" : "")"
         case .ring(let report): return "under way since version \(report.state.version)"
-        case .status, .location, .explained, .buckets, .listed, .cut, .moment, .cleared, .access, .inquired,
+        case .status, .location, .explained, .buckets, .listed, .queried, .cut, .moment, .cleared, .access, .inquired,
             .takeoverView, .done,
             .operated:
             return "an answer of another kind"

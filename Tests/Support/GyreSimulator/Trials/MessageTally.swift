@@ -30,7 +30,7 @@ struct MessageTally: Sendable {
             case .replicate, .replicated, .behind, .hint: self = .write
             case .lock: self = .lock
             case .transaction: self = .transaction
-            case .list, .listed: self = .listing
+            case .list, .listed, .scanIndex, .indexScanned: self = .listing
             case .redis: self = .publish
             case .tombstones: self = .tombstones
             case .membership, .ring: self = .membership

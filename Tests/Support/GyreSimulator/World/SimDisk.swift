@@ -83,6 +83,7 @@ struct SimDisk: Sendable {
     /// The state that the node recovers when it starts.
     var recovered: RecoveredState {
         var state = self.engine.recovered
+        if self.bug == .countIncompleteIndex { state.hasEndings = true }
         if self.bug == .reissueDot { state.counterFloor = 1 }
         if self.bug == .restartForgetsPromises { state.ballots = nil }
         if self.bug == .forgetEntry || self.bug == .forgetDecision {
@@ -150,6 +151,8 @@ struct SimDisk: Sendable {
         self.engine.set(.gaps, to: gaps.body)
         if losingTrees { self.engine.loseTrees() }
     }
+
+    mutating func loseIndexEntries() { self.engine.loseIndexEntries() }
 
     mutating func setAuthor(_ author: NodeID) { self.engine.set(.author, to: ByteBuffer(integer: author.rawValue)) }
 

@@ -20,7 +20,7 @@ extension SimWorld {
             self.operations.append(change)
             return self.ask(self.operations.count - 1)
         }
-        if let listing = self.drawListing(client) {
+        if let listing = self.drawListing(client) ?? self.drawQuery(client) {
             self.operations.append(listing)
             return self.ask(self.operations.count - 1)
         }
@@ -40,7 +40,7 @@ extension SimWorld {
         case .write(.delete(let delete)):
             operation.declared = self.oracle.declared(delete.seen, name: delete.name)
             self.keysDeleted.insert(operation.key)
-        case .list, .admin: break
+        case .list, .query, .admin: break
         }
         self.operations.append(operation)
         self.ask(self.operations.count - 1)
@@ -174,6 +174,11 @@ extension SimWorld {
                 self.operations[index].isOver = true
                 return
             }
+        case .queried(let page):
+            guard try self.take(page, operation) else {
+                self.operations[index].isOver = true
+                return
+            }
         case .moment(let moment): if self.beginClearing(moment, index) { return }
         case .cleared(let page): if try self.take(page, index) { return }
         case .status, .location, .explained, .repairing, .ring, .cut, .inquired, .takeoverView, .done, .operated: break
@@ -182,7 +187,7 @@ extension SimWorld {
     }
 
     /// Checks the result of a get, including INV 5 if the read and write quorums overlap.
-    private func check(_ siblings: Siblings, _ operation: ClientOperation) throws(Violation) {
+    func check(_ siblings: Siblings, _ operation: ClientOperation) throws(Violation) {
         let name = self.workload.names[operation.key]
         let record = try self.oracle.verify(siblings, of: name, where: "the response from node \(operation.node)")
         if let client = operation.client { self.workload.clients[client].learn(siblings.context, key: operation.key) }
@@ -208,7 +213,7 @@ extension SimWorld {
         switch operation.request {
         case .write(.put(let put)): !self.plan.isSloppy || put.primaryWrites == .matching
         case .get(let get): !self.plan.isSloppy || get.primaryReads == .matching
-        case .write(.delete), .list, .admin: !self.plan.isSloppy
+        case .write(.delete), .list, .query, .admin: !self.plan.isSloppy
         }
     }
 

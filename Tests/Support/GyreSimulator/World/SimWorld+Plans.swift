@@ -2,7 +2,7 @@ import GyreBase
 
 /// Worlds whose plan is drawn from the seed.
 extension SimWorld {
-    /// A world for the mixed workload.
+    /// A world for the mixed or the ordered workload.
     convenience init(options: SimulationOptions) {
         let root = SeededRandom(seed: options.seed)
         var planRandom = root.split("plan")
@@ -50,7 +50,7 @@ extension SimWorld {
         plan.managesUsers =
             accessRandom.chance(1, in: 4) && options.plantedBug == nil || options.plantedBug?.isOfAccess ?? false
         var upgradeRandom = root.split("upgrade")
-        if options.drawsUpgrade(&upgradeRandom) {
+        if options.workload == .mixed, options.drawsUpgrade(&upgradeRandom) {
             plan.drawUpgrade(options, &upgradeRandom)
             if upgradeRandom.chance(1, in: 2) { plan.speaksRedis = true }
             plan.startsWithoutID = upgradeRandom.chance(1, in: 3)
@@ -59,7 +59,9 @@ extension SimWorld {
         }
         var modeRandom = root.split("modes")
         plan.drawRedisMode(for: options.plantedBug, &modeRandom)
-        let keys = (0..<plan.keyCount).map { "k\($0)" }
+        var queryRandom = root.split("queries")
+        if options.workload == .ordered { plan.drawQueries(for: options.plantedBug, &queryRandom) }
+        let keys = (0..<plan.keyCount).map { plan.queries ? "g\($0 % 3)/k\($0)" : "k\($0)" }
         self.init(options: options, plan: plan, keys: keys, bucketRandom: bucketRandom)
     }
 

@@ -218,7 +218,7 @@ final class SimWorld {
             try self.onClosed(at: node, to: other, incarnation: incarnation)
         case .diskRead(let node, let incarnation, let request, let rest):
             guard self.nodes[node].incarnationNumber == incarnation, self.nodes[node].incarnation != nil else { return }
-            let reply = self.nodes[node].disk.read(request)
+            let reply = self.withQueryBug(self.nodes[node].disk.read(request), to: request)
             self.trace?.onDisk(request, reply.outcome, at: node)
             guard rest > .zero else { return try self.feed(node, .storage(reply)) }
             self.queue.schedule(.diskAnswer(node: node, incarnation: incarnation, reply), after: rest)

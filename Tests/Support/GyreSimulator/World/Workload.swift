@@ -42,6 +42,8 @@ struct ClientOperation: Sendable {
     var declared = BitSet()
     /// The listing to which this page request belongs.
     var listing: Listing?
+    /// The query to which this page request belongs.
+    var query: SimQuery?
     /// The user who sends the request. Nil means unrestricted access.
     var user: UserName?
     /// The rights that the operation revokes.
@@ -119,7 +121,9 @@ struct Workload: Sendable {
         let id = RequestID(client: self.clients[client].id, sequence: self.clients[client].sequence)
         let writes = self.drawSize(client)
         let seen = self.drawSeen(client, key: key, marks: &marks)
-        if roll < self.plan.getPercent + self.plan.deletePercent {
+        // A query can be checked for a missing key only if no client deletes that key.
+        let mayDelete = !self.plan.queries || key % 2 == 1
+        if mayDelete, roll < self.plan.getPercent + self.plan.deletePercent {
             return ClientOperation(
                 client: client, kind: .delete, key: key,
                 request: .delete(DeleteRequest(id: id, name: self.names[key], seen: seen, writes: writes)), node: node)

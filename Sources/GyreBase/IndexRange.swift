@@ -1,0 +1,119 @@
+public import NIOCore
+
+/// A range of positions in one sorted index of a bucket, and the direction in which it is read.
+///
+/// Positions sort bytewise. In the index `keyIndex`, the position of an object is its key.
+public struct IndexRange: Hashable, Sendable {
+    /// The name of the index that has the keys of an ordered bucket.
+    public static var keyIndex: ByteBuffer { ByteBuffer(staticString: "$key") }
+    public static let indexBytesMax = 64
+    /// A bound may be one byte longer than a key.
+    public static let positionBytesMax = ObjectName.keyBytesMax + 1
+
+    public var bucket: ByteBuffer
+    public var index: ByteBuffer
+    /// The first position in the range.
+    public var lower: ByteBuffer
+    /// The first position after the range; nil if the range has no end.
+    public var upper: ByteBuffer?
+    public var isReversed: Bool
+
+    public init(bucket: ByteBuffer, index: ByteBuffer, lower: ByteBuffer, upper: ByteBuffer?, isReversed: Bool) {
+        self.bucket = bucket
+        self.index = index
+        self.lower = lower
+        self.upper = upper
+        self.isReversed = isReversed
+    }
+
+    /// The keys that begin with `prefix` and lie between `from` and `to`, inclusive.
+    public init(keysOf bucket: ByteBuffer, prefix: ByteBuffer, from: ByteBuffer, to: ByteBuffer?, isReversed: Bool) {
+        self.init(
+            bucket: bucket, index: Self.keyIndex, lower: prefix, upper: prefix.afterPrefix, isReversed: isReversed)
+        self.raiseLower(to: from)
+        if let to { self.lowerUpper(to: to.successor) }
+    }
+
+    public var isEmpty: Bool { self.upper.map { !self.lower.precedes($0) } ?? false }
+
+    public func contains(_ position: ByteBuffer) -> Bool {
+        !position.precedes(self.lower) && self.upper.map(position.precedes) ?? true
+    }
+
+    /// Whether a scan of the range reaches `position` before `other`.
+    public func reaches(_ position: ByteBuffer, before other: ByteBuffer) -> Bool {
+        self.isReversed ? other.precedes(position) : position.precedes(other)
+    }
+
+    /// The part of the range that a scan reaches after `position`.
+    public func after(_ position: ByteBuffer) -> IndexRange {
+        var rest = self
+        if self.isReversed { rest.lowerUpper(to: position) } else { rest.raiseLower(to: position.successor) }
+        return rest
+    }
+
+    /// The tokens of the group that contains the whole range; nil if the range may span several groups.
+    public var groupTokens: ClosedRange<Token>? {
+        guard let upper = self.upper else { return nil }
+        let bytes = self.lower.readableBytesView
+        let groupEnd = bytes.firstIndex(of: OrderedBucket.separator).flatMap { ByteBuffer(bytes[...$0]).afterPrefix }
+        guard !(groupEnd ?? self.lower.successor).precedes(upper) else { return nil }
+        return OrderedBucket.tokens(ofGroupOf: self.lower, in: self.bucket)
+    }
+
+    private mutating func raiseLower(to position: ByteBuffer) {
+        if self.lower.precedes(position) { self.lower = position }
+    }
+
+    private mutating func lowerUpper(to position: ByteBuffer) {
+        if self.upper.map(position.precedes) ?? true { self.upper = position }
+    }
+}
+
+/// An entry of a sorted index. It only makes its object a candidate for a query.
+public struct IndexEntry: Hashable, Sendable {
+    /// The size classes of records: 1 KiB to 4 GiB.
+    public static let sizeClasses: ClosedRange<UInt8> = 10...32
+
+    public let position: ByteBuffer
+    /// The record has at most 2 to the power of this many bytes. A query thereby knows the memory that a read needs.
+    public let sizeClass: UInt8
+
+    /// An invalid `sizeClass` is replaced by the nearest valid one.
+    public init(position: ByteBuffer, sizeClass: UInt8) {
+        self.position = position
+        self.sizeClass = min(max(sizeClass, Self.sizeClasses.lowerBound), Self.sizeClasses.upperBound)
+    }
+}
+
+/// The first entries of an `IndexRange`, in the direction of the range.
+public struct IndexPage: Hashable, Sendable {
+    /// The maximum number of entries that may be requested.
+    public static let entriesMax = 1_000
+
+    public var entries: [IndexEntry]
+    /// Whether the range has more entries.
+    public var isCutOff: Bool
+
+    public init(entries: [IndexEntry], isCutOff: Bool) {
+        self.entries = entries
+        self.isCutOff = isCutOff
+    }
+}
+
+extension ByteBuffer {
+    /// Whether the readable bytes sort before those of `other`.
+    public func precedes(_ other: ByteBuffer) -> Bool {
+        self.withUnsafeReadableBytes { bytes in other.withUnsafeReadableBytes { bytes.lexicographicallyPrecedes($0) } }
+    }
+
+    /// The first byte string after all that begin with this one; nil if there is none.
+    public var afterPrefix: ByteBuffer? {
+        var bytes = Array(buffer: self)
+        while bytes.last == .max { bytes.removeLast() }
+        return bytes.popLast().map { ByteBuffer(bytes: bytes + [$0 + 1]) }
+    }
+
+    /// The first byte string after this one.
+    fileprivate var successor: ByteBuffer { ByteBuffer(bytes: Array(buffer: self) + [0]) }
+}

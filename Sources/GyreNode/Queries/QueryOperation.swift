@@ -1,0 +1,121 @@
+import GyreBase
+import GyreCausality
+import GyreMessages
+import GyreStorage
+import NIOCore
+
+/// One page of a query that this node coordinates.
+final class QueryOperation {
+    /// The get of one candidate.
+    struct Read {
+        let name: ObjectName
+        /// Whether the get omits values.
+        var isOfHead: Bool
+        var response: ClientResponse?
+    }
+
+    enum Phase {
+        /// The owners are asked for entries.
+        case scanning(IndexRound)
+        /// The next candidate does not fit in the memory for queries yet.
+        case awaitingMemory
+        /// Candidates are read, and `unanswered` of the gets have not ended.
+        case reading(unanswered: Int)
+    }
+
+    /// A page ends at this size, unless it has no row yet.
+    static let pageBytesMax = 4 << 20
+    /// A page ends after this many candidates, even if none of them was a row.
+    static let candidatesMax = 10_000
+
+    let target: ReplyTarget
+    let request: QueryRequest
+    /// R.
+    let needed: Int
+    let deadline: Instant
+    /// From this time on, a page that has made progress ends instead of beginning more work.
+    let endsShortAt: Instant
+    var phase = Phase.awaitingMemory
+    /// The entries that have yet to be read, and whether the range may have more.
+    var candidates: ArraySlice<IndexEntry> = []
+    var hasMoreEntries = true
+    var reads: [Read] = []
+    /// The memory that the rows and the gets in flight may take.
+    var reservedBytes = 0
+    private(set) var page: QueryAnswer
+    private(set) var rowBytes = 0
+    private(set) var examined = 0
+
+    init(_ request: QueryRequest, for target: ReplyTarget, needed: Int, from now: Instant, until deadline: Instant) {
+        self.target = target
+        self.request = request
+        self.needed = needed
+        self.deadline = deadline
+        self.endsShortAt = now.advanced(by: deadline.since(now) / 2)
+        self.page = QueryAnswer(rows: [], last: request.after)
+    }
+
+    var isExhausted: Bool { self.candidates.isEmpty && !self.hasMoreEntries }
+
+    /// Whether the page must end although the range has more entries.
+    func isFull(at now: Instant) -> Bool {
+        self.page.rows.count >= self.request.limit || self.examined >= Self.candidatesMax
+            || self.examined > 0 && now >= self.endsShortAt
+    }
+
+    /// The request for the next entries. It grows with the number of candidates that were no rows.
+    var nextQuestion: IndexQuestion {
+        let rows = self.page.rows.count
+        return IndexQuestion(
+            range: self.page.last.map(self.request.range.after) ?? self.request.range,
+            countMax: min(max(self.request.limit - rows, self.examined - rows), IndexPage.entriesMax))
+    }
+
+    /// Takes the next candidates whose records fit in `bytesMax` and in the page. With `mustTakeOne`, the first is
+    /// taken whatever its size. Returns the memory that their gets may need.
+    func planReads(countMax: Int, bytesMax: Int, mustTakeOne: Bool) -> Int {
+        var bytes = 0
+        let countMax = min(countMax, self.request.limit - self.page.rows.count)
+        while self.reads.count < countMax, let entry = self.candidates.first {
+            let recordBytes = 1 << Int(entry.sizeClass)
+            // A small record is read whole even if only its key is wanted, because such a get can join a read round.
+            let isOfHead = self.request.keysOnly && recordBytes > ObjectRecord.largeBytes
+            let total = bytes + (isOfHead ? ObjectRecord.largeBytes : recordBytes)
+            let isFirst = self.reads.isEmpty && self.page.rows.isEmpty
+            guard total <= bytesMax || isFirst && mustTakeOne, self.rowBytes + total <= Self.pageBytesMax || isFirst
+            else { break }
+            self.candidates.removeFirst()
+            guard let name = try? ObjectName(bucket: self.request.range.bucket, key: entry.position) else { continue }
+            self.reads.append(Read(name: name, isOfHead: isOfHead))
+            bytes = total
+        }
+        return bytes
+    }
+
+    /// Adds the candidates that exist to the page. Returns the first failure of a get, which fails the page.
+    func takeRows(at now: WallTime) -> Failure? {
+        for read in self.reads {
+            switch read.response {
+            case .found(let record)?:
+                guard let shown = Self.shown(record, isOfHead: read.isOfHead, at: now) else { break }
+                let row = QueryAnswer.Row(key: read.name.key, record: self.request.keysOnly ? ByteBuffer() : shown)
+                self.page.rows.append(row)
+                self.rowBytes += row.key.readableBytes + row.record.readableBytes
+            case .notFound?: break
+            case let response: return Failure(response ?? .done)
+            }
+        }
+        self.examined += self.reads.count
+        self.page.last = self.reads.last?.name.key ?? self.page.last
+        self.reads.removeAll(keepingCapacity: true)
+        return nil
+    }
+
+    /// The record without the members of a collection; nil for a collection that has none.
+    private static func shown(_ record: ByteBuffer, isOfHead: Bool, at now: WallTime) -> ByteBuffer? {
+        guard Siblings.latest(of: record)?.isCollection ?? false, let siblings = try? Siblings(encoded: record),
+            siblings.collectionKind != nil
+        else { return record }
+        return !isOfHead && siblings.isEmptyCollection(at: now) ? nil : siblings.withoutValues().encoded
+    }
+}
