@@ -132,7 +132,7 @@ struct TableTests {
     ])
     func onlyValidJSONIsStoredAsADocument(value: String, isValid: Bool) throws {
         var style = TableStyle(.jsonl)
-        style.keyColumn = "id"
+        style.keyColumns = [KeyColumn("id")]
         var rest = ByteBuffer(string: #"{"id":"k","v":\#(value)}"#)
         var reader = try TableReader(style) { rest.readSlice(length: rest.readableBytes) ?? rest }
         #expect(((try? reader.next()) != nil) == isValid)

@@ -245,7 +245,7 @@ extension Golden {
 }
 
 @Test func everyKindOfFrameHasItsGoldenBytes() throws {
-    let frames = try Golden.frames() + Golden.journalFrames() + Golden.safeguardFrames
+    let frames = try Golden.frames() + Golden.journalFrames() + Golden.safeguardFrames + Golden.queryFrames
     let lines = goldenBytes.split(separator: "\n").map { $0.split(separator: " ") }
     let golden = Dictionary(uniqueKeysWithValues: lines.map { (String($0[0]), $0.dropFirst().joined()) })
     var actual = ""

@@ -23,6 +23,9 @@ from integration.upgrade.histories import write_histories
 from integration.upgrade.stores import (
     BOARD_MEMBERS,
     LEDGER_TRANSACTION,
+    ORDERED_BUCKET,
+    ORDERED_HINTED,
+    ORDERED_VALUES,
     RECORDINGS,
     YEAR_2100,
     add_to_ledger,
@@ -245,6 +248,29 @@ def format27(cluster):
     pack(nodes, "format27")
 
 
+def ordered(cluster):
+    """0.26.0: four nodes with a bucket that has the name of an ordered one, and a backup. The others have hints for n4."""
+    nodes = three_nodes(cluster)
+    nodes.add(host="127.0.0.14", start=False).ports["listen"] = 9
+    nodes[3].start()
+    nodes.wait_until_healthy()
+    client = nodes[0].client()
+    nodes[0].gyre("put", "plain", "value")
+    nodes[0].gyre("put", "--bucket", ORDERED_BUCKET, "deleted", "value")
+    nodes[0].gyre("delete", "--bucket", ORDERED_BUCKET, "deleted")
+    for key, values in ORDERED_VALUES.items():
+        for value in values:
+            assert not is_error(client("GYRE.PUT", ORDERED_BUCKET, key, value))
+    nodes[0].gyre("backup", nodes.directory / "backup", admin=True)
+    nodes[3].stop()
+    until(lambda: member_status(nodes[0], "n4")["state"] == "down", "n4 is down")
+    for key, values in ORDERED_HINTED.items():
+        nodes[0].gyre("put" if values else "delete", "--bucket", ORDERED_BUCKET, key, *values)
+    until(lambda: member_status(nodes[0], "n4")["hints_pending"] > 0, "there are hints for n4")
+    nodes.kill()
+    pack(nodes, "ordered", "backup")
+
+
 def release(cluster, name):
     """Three nodes with everything that the release can store, and a backup of them. n1 and n2 have hints for n3.
 
@@ -389,7 +415,7 @@ def pack(nodes, name, *other_directories):
 def main():
     writers = (format6, format11, format13, format14, format15, format16, format18, format19, format20)
     single_nodes = {write.__name__: write for write in writers}
-    clusters = {write.__name__: write for write in (store, format21, format22, format25, format26, format27)}
+    clusters = {write.__name__: write for write in (store, format21, format22, format25, format26, format27, ordered)}
     clusters |= {f"release-{name}": functools.partial(release, name=name) for name in releases.RELEASES}
     if len(sys.argv) != 3 or sys.argv[1] not in single_nodes | clusters:
         sys.exit(__doc__)

@@ -14,6 +14,7 @@ DESCRIPTION = json.loads((ROOT / "Sources/COpenAPI/openapi.json").read_text())
 OPTIONS = {"partitions": 16}
 # The body of each write, by a word of its path.
 BODIES = {"counters": {"increment": 1}, "sets": {"add": "a"}, "maps": {"update": {"n_counter": 1}}, "props": {"props": {"r": "quorum"}}}
+BODIES["batch"] = {"operations": [{"op": "put", "key": "a", "value": "v"}, {"op": "get", "key": "b"}, {"op": "delete", "key": "c"}]}
 QUERIES = {
     "/buckets": ["buckets=true"],
     "/buckets/{bucket}/keys": ["keys=true"],
@@ -37,6 +38,8 @@ def send(node, method, template, query, repair):
     if (method, template) == ("put", "/riak/{bucket}"):
         kind = "props"
     values = {"bucket": kind or "objects", "key": "key", "type": "sets", "id": repair}
+    if template.endswith("/query"):
+        values["bucket"] = "objects@ordered"
     body = json.dumps(BODIES.get(kind, {})) if method in ("put", "post") else None
     path = re.sub(r"{(\w+)}", lambda match: values[match[1]], template) + (f"?{query}" if query else "")
     return node.http(method.upper(), path, body, {"Content-Type": "application/json"} if body else {})

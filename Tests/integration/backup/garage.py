@@ -6,22 +6,19 @@ with Garage(directory) as garage:
 """
 
 import contextlib
-import hashlib
-import hmac
 import http.client
 import json
 import os
 import secrets
 import shutil
 import socket
-import time
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
-from urllib.parse import quote
 from xml.etree import ElementTree
 
 from harness import Process, until
+from harness.aws_signature import Signer
 from harness.cli import ROOT
 from harness.ports import Ports
 
@@ -174,20 +171,9 @@ class Bucket:
         self.garage.admin(operation, body)
 
     def _signed(self, method: str, key: str, query: dict[str, str] | None = None, body: bytes = b"") -> bytes:
-        path = quote(f"/{self.name}/{key}")
-        parameters = "&".join(f"{name}={quote(value, safe='')}" for name, value in sorted((query or {}).items()))
-        timestamp = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
-        body_hash = hashlib.sha256(body).hexdigest()
-        headers = {"host": f"127.0.0.1:{self.garage.port}", "x-amz-content-sha256": body_hash, "x-amz-date": timestamp}
-        names = ";".join(headers)
-        lines = "".join(f"{name}:{value}\n" for name, value in headers.items())
-        request_hash = hashlib.sha256(f"{method}\n{path}\n{parameters}\n{lines}\n{names}\n{body_hash}".encode()).hexdigest()
-        scope = f"{timestamp[:8]}/{REGION}/s3/aws4_request"
-        digest = f"AWS4{self.secret}".encode()
-        for part in [*scope.split("/"), f"AWS4-HMAC-SHA256\n{timestamp}\n{scope}\n{request_hash}"]:
-            digest = hmac.digest(digest, part.encode(), "sha256")
-        headers["authorization"] = f"AWS4-HMAC-SHA256 Credential={self.access_key}/{scope}, SignedHeaders={names}, Signature={digest.hex()}"
-        return _request(self.garage.port, method, f"{path}?{parameters}" if parameters else path, headers, body)
+        signer = Signer(self.access_key, self.secret, REGION, "s3")
+        target, headers = signer.sign(method, f"127.0.0.1:{self.garage.port}", f"/{self.name}/{key}", query or {}, body)
+        return _request(self.garage.port, method, target, headers, body)
 
 
 def _request(port: int, method: str, target: str, headers: dict[str, str], body: bytes) -> bytes:

@@ -17,7 +17,7 @@ def node(module_cluster):
 @pytest.mark.parametrize(
     ("line", "message"),
     [
-        ("import a.csv --key-column sensor --key-column time", "--key-column was given more than once"),
+        ("query --bucket b@ordered --from a --from b", "--from was given more than once"),
         ("put k v --bucket=a --bucket b", "--bucket was given more than once"),
         ("put k v --w 1 --writes 2", "--writes, or --w, was given more than once"),
         ("--timeout 1s bucket list --timeout 2s", "--timeout was given more than once"),

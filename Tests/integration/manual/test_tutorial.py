@@ -1,4 +1,4 @@
-"""Runs the commands of docs/tutorial.md in one shell, and checks the output that the page shows."""
+"""Runs the commands of a page of the manual in one shell, and checks the output that the page shows."""
 
 import contextlib
 import os
@@ -15,9 +15,9 @@ REPEATABLE = ("gyre status", "gyre explain")
 END_MARKER = "--- exit code "
 
 
-def steps():
+def steps(page):
     """Yields each command with the lines that the page shows as its output."""
-    for language, block in re.findall(r"```(\w+)\n(.*?)```", (ROOT / "docs/tutorial.md").read_text(), re.DOTALL):
+    for language, block in re.findall(r"```(\w+)\n(.*?)```", (ROOT / "docs" / page).read_text(), re.DOTALL):
         if language == "sh":
             yield block, []
         else:
@@ -70,9 +70,9 @@ def shell(cluster, tmp_path):
                 print(f"--- {log.name}", *log.read_text().splitlines()[-15:], sep="\n")
 
 
-def test_tutorial(shell):
-    assert len(list(steps())) > 20, "the tutorial has lost its commands"
-    for command, shown in steps():
+def run_page(shell, page, least_steps):
+    assert len(list(steps(page))) >= least_steps, "the page has lost its commands"
+    for command, shown in steps(page):
         expected_code = 1 if any(line.startswith("not healthy") for line in shown) else 0
         deadline = time.monotonic() + (120 if command.startswith(REPEATABLE) else 0)
         while True:
@@ -81,4 +81,14 @@ def test_tutorial(shell):
                 break
             assert time.monotonic() < deadline, f"`{command}` should print {shown}, but exited with {code} and printed:\n{output}"
             time.sleep(0.3)
+
+
+def test_tutorial(shell):
+    run_page(shell, "tutorial.md", 21)
     assert shell("wait $(cat n1.pid) && wait")[0] == 0
+
+
+def test_data_modeling(cluster, shell):
+    node = cluster(3)[0]
+    assert shell(f"export GYRE_NODES={node.address}")[0] == 0
+    run_page(lambda command: shell(command.replace("http://127.0.0.1:7401", node.url)), "using/modeling.md", 9)

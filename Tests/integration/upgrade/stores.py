@@ -15,6 +15,11 @@ YEAR_2100 = 4_102_444_800
 BITMAP_BYTES = 100_000
 TABLE_FIELDS = 200
 BOARD_MEMBERS = 500
+ORDERED_BUCKET = "events@ordered"
+# The siblings of each key in the recording `ordered`, and the later changes that n4 has missed.
+ORDERED_VALUES = {f"g{number % 9}/{number}": [f"value {number}"] for number in range(300)}
+ORDERED_VALUES |= {"large": [TEXT * 1000], "siblings": ["first", "second"], "deleted": []}
+ORDERED_HINTED = {f"g{number % 9}/{number}": ["changed"] if number % 2 else [] for number in range(20)}
 LEDGER_TRANSACTION = [["MULTI"], ["INCR", "debit"], ["INCR", "credit"], ["RPUSH", "ledger", TEXT], ["EXEC"]]
 
 

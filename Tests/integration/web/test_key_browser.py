@@ -172,6 +172,16 @@ def test_keys_with_any_name_are_found(node, page):
     assert_no_errors(page, node)
 
 
+def test_an_ordered_bucket_is_shown_in_its_order(node, page):
+    keys = sorted([f"s/{number}" for number in range(30)] + [f"s/{MARKUP}"])
+    assert not any(map(is_error, node.client().pipeline([["GYRE.PUT", "log@ordered", key, "v"] for key in keys])))
+    visit(page, node, fragment="#keys")
+    enter(page, "log@ordered", "s/")
+    lists(page, keys)
+    assert page.value("[...document.querySelectorAll('#key-list a')].map((one) => one.textContent)") == keys
+    assert_no_errors(page)
+
+
 def test_key_browser_enforces_grants(cluster, page):
     node = cluster(3)[0]
     fill(node)

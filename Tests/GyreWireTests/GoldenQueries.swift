@@ -1,0 +1,31 @@
+import GyreBase
+import GyreMessages
+import GyreWire
+import NIOCore
+
+extension Golden {
+    /// The frames of queries, with all options and with none.
+    static var queryFrames: [(String, Frame)] {
+        let bucket = ByteBuffer(string: "b@ordered")
+        let key = ByteBuffer(string: "g/1")
+        let whole = IndexRange(keysOf: bucket, prefix: ByteBuffer(), from: ByteBuffer(), to: nil, isReversed: false)
+        let group = IndexRange(keysOf: bucket, prefix: ByteBuffer(string: "g/"), from: key, to: nil, isReversed: true)
+        var next = QueryRequest(group)
+        next.after = key
+        next.limit = 1_000
+        next.keysOnly = true
+        next.reads = .all
+        let rows = [QueryAnswer.Row(key: key, record: ByteBuffer(string: "record"))]
+        let page = IndexPage(entries: [IndexEntry(position: key, sizeClass: 12)], isCutOff: true)
+        let complete = (0..<11).map { $0 % 3 == 0 }
+        return [
+            ("query", .request(tag: 1, timeoutMilliseconds: 1_000, .query(QueryRequest(whole)))),
+            ("query-next", .request(tag: 1, timeoutMilliseconds: 1_000, .query(next))),
+            ("queried", .response(tag: 1, .queried(QueryAnswer(rows: rows, last: key)))),
+            ("queried-last", .response(tag: 1, .queried(QueryAnswer(rows: [], last: nil)))),
+            ("scan-index", .peer(.scanIndex(tag: 1, IndexQuestion(range: group, countMax: 60)))),
+            ("index-scanned", .peer(.indexScanned(tag: 1, IndexAnswer(page: page, complete: complete)))),
+            ("index-refused", .peer(.indexScanned(tag: 1, .refused))),
+        ]
+    }
+}
