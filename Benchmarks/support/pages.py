@@ -27,7 +27,7 @@ def annotated(table: Table, *notes: str) -> str:
 
 def version(program: str) -> str:
     output = subprocess.check_output([program, "--version"], text=True)
-    return str(re.findall(r"\d+\.\d+\.\d+", output)[0])
+    return str(re.findall(r"\d+\.\d+\.\d+|git:\w+", output)[0])
 
 
 def describe_machine() -> str:

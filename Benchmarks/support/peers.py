@@ -7,7 +7,7 @@ from pathlib import Path
 from .paired import System
 from .rig import Client, Rig, until
 
-PROGRAMS = {"Valkey": "valkey-server", "etcd": "etcd", "Kvrocks": "kvrocks"}
+PROGRAMS = {"Valkey": "valkey-server", "etcd": "etcd", "Kvrocks": "kvrocks", "Garage": "garage"}
 VALKEY_SYNC = ("--appendonly", "yes", "--appendfsync", "always")
 # A replica acknowledges a write only after it has synced it, so WAIT is sufficient. Valkey's WAITAOF gives the same guarantee but also
 # waits for a timer, which would understate its rate.

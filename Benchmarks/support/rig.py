@@ -10,6 +10,7 @@ ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "Tests"))
 
 from harness import Client, Cluster, Launcher, Node, is_error, until
+from harness.aws_signature import Signer
 from harness.faults import Faults
 from harness.open_loop import OpenLoop, Request
 from harness.process import Process
@@ -32,6 +33,7 @@ __all__ = [
     "Request",
     "Result",
     "Rig",
+    "Signer",
     "is_error",
     "resp_ports",
     "until",
