@@ -2,25 +2,25 @@ public import NIOCore
 
 /// A range of positions in one sorted index of a bucket, and the direction in which it is read.
 ///
-/// Positions sort bytewise. In the index `keyIndex`, the position of an object is its key.
+/// Positions sort bytewise. In the index `keyIndex`, the position of an object is its key. `IndexName` describes the
+/// positions in a secondary index.
 public struct IndexRange: Hashable, Sendable {
     /// The name of the index that has the keys of an ordered bucket.
     public static var keyIndex: ByteBuffer { ByteBuffer(staticString: "$key") }
-    public static let indexBytesMax = 64
-    /// A bound may be one byte longer than a key.
-    public static let positionBytesMax = ObjectName.keyBytesMax + 1
+    public static let positionBytesMax = IndexName.termBytesMax + 1 + ObjectName.keyBytesMax
 
     public var bucket: ByteBuffer
-    public var index: ByteBuffer
+    /// The secondary index; nil for the keys of an ordered bucket.
+    public var termIndex: IndexName?
     /// The first position in the range.
     public var lower: ByteBuffer
     /// The first position after the range; nil if the range has no end.
     public var upper: ByteBuffer?
     public var isReversed: Bool
 
-    public init(bucket: ByteBuffer, index: ByteBuffer, lower: ByteBuffer, upper: ByteBuffer?, isReversed: Bool) {
+    public init(bucket: ByteBuffer, termIndex: IndexName?, lower: ByteBuffer, upper: ByteBuffer?, isReversed: Bool) {
         self.bucket = bucket
-        self.index = index
+        self.termIndex = termIndex
         self.lower = lower
         self.upper = upper
         self.isReversed = isReversed
@@ -29,9 +29,31 @@ public struct IndexRange: Hashable, Sendable {
     /// The keys that begin with `prefix` and lie between `from` and `to`, inclusive.
     public init(keysOf bucket: ByteBuffer, prefix: ByteBuffer, from: ByteBuffer, to: ByteBuffer?, isReversed: Bool) {
         self.init(
-            bucket: bucket, index: Self.keyIndex, lower: prefix, upper: prefix.afterPrefix, isReversed: isReversed)
+            bucket: bucket, termIndex: nil, lower: prefix, upper: prefix.afterPrefix, isReversed: isReversed)
         self.raiseLower(to: from)
         if let to { self.lowerUpper(to: to.successor) }
+    }
+
+    /// The name under which the index is stored.
+    public var index: ByteBuffer { self.termIndex?.bytes ?? Self.keyIndex }
+
+    /// Narrows a range of a secondary index to the terms between `from` and `to`, inclusive.
+    public mutating func narrow(fromTerm from: ByteBuffer?, to: ByteBuffer?) throws(IndexError) {
+        guard let index = self.termIndex else { return }
+        if let from { self.raiseLower(to: try index.sortable(from)) }
+        // The zero byte that ends a term sorts before this one, and every longer term sorts after it.
+        if let to { self.lowerUpper(to: ByteBuffer(bytes: Array(buffer: try index.sortable(to)) + [1])) }
+    }
+
+    /// The term and the key of a position; nil if it is malformed. In a range of keys, the term is empty.
+    public func parts(of position: ByteBuffer) -> (term: ByteBuffer, key: ByteBuffer)? {
+        guard let index = self.termIndex else { return (ByteBuffer(), position) }
+        return index.parts(of: position)
+    }
+
+    /// The inverse of `parts(of:)`.
+    public func position(of key: ByteBuffer, term: ByteBuffer) -> ByteBuffer {
+        self.termIndex?.position(of: term, key: key) ?? key
     }
 
     public var isEmpty: Bool { self.upper.map { !self.lower.precedes($0) } ?? false }
@@ -54,7 +76,7 @@ public struct IndexRange: Hashable, Sendable {
 
     /// The tokens of the group that contains the whole range; nil if the range may span several groups.
     public var groupTokens: ClosedRange<Token>? {
-        guard let upper = self.upper else { return nil }
+        guard self.termIndex == nil, let upper = self.upper else { return nil }
         let bytes = self.lower.readableBytesView
         let groupEnd = bytes.firstIndex(of: OrderedBucket.separator).flatMap { ByteBuffer(bytes[...$0]).afterPrefix }
         guard !(groupEnd ?? self.lower.successor).precedes(upper) else { return nil }

@@ -17,7 +17,7 @@ struct ControlWriter: ~Copyable {
     /// `replaced` is nil, no control field is copied.
     init(copying source: VersionMetadata, without replaced: UInt16?, extraBytes: Int) {
         var writer = ByteWriter(capacity: source.encodedBytesMax + extraBytes + 16)
-        var summary = VersionMetadata.Summary(collectionKind: source.summary.collectionKind)
+        var summary = VersionMetadata.Summary(collectionKind: source.summary.collectionKind, hasTerms: source.hasTerms)
         var countIndex = 1
         var count = 0
         if source.isEmpty { writer.writeInteger(0 as UInt16) }

@@ -14,7 +14,8 @@ public struct SiblingsSummary: Hashable, Sendable {
 /// What the storage engine must know of a record's only version.
 public struct VersionOutline: Equatable, Sendable {
     public let hasExpiry: Bool
-    public let hasFieldsEnd: Bool
+    /// Whether the metadata gives the record an entry in an index: it has terms, or the end of all fields of a hash.
+    public let hasIndexedMetadata: Bool
 }
 
 /// The frozen numbers of the encoding; docs/internals/storage-format.md shows the bytes. Never renumber.
@@ -213,7 +214,7 @@ extension Siblings {
             _ = try reader.skipCounted(bytesMax: Version.valueBytesMax)
             try reader.requireEnd()
             guard metadata?.has(.journal) != true, (expiry != nil) == summary.hasExpiry else { return nil }
-            return VersionOutline(hasExpiry: summary.hasExpiry, hasFieldsEnd: metadata?.has(.fieldsEnd) ?? false)
+            return VersionOutline(hasExpiry: summary.hasExpiry, hasIndexedMetadata: metadata?.isIndexed ?? false)
         } catch {
             return nil
         }
@@ -325,6 +326,14 @@ extension Siblings {
         return allEnd ? last : nil
     }
 
+    /// Whether a version of an encoded record may have terms. Does not allocate for a single version.
+    public static func hasTerms(_ record: ByteBuffer) -> Bool {
+        !self.allContents(of: record) { content in
+            guard let (flags, _) = try? Version.readExpiry(from: &content) else { return false }
+            return flags & Format.metadata == 0 || (try? VersionMetadata.skip(in: &content))?.hasTerms == false
+        }
+    }
+
     /// The earliest expiry in an encoded record, or nil if it has none or is malformed. Does not allocate for a single
     /// version.
     public static func earliestExpiry(of buffer: ByteBuffer) -> WallTime? {
@@ -400,7 +409,7 @@ extension Siblings {
 
 extension Version {
     public var outline: VersionOutline {
-        VersionOutline(hasExpiry: self.expiry != nil, hasFieldsEnd: self.metadata.hasFieldsEnd)
+        VersionOutline(hasExpiry: self.expiry != nil, hasIndexedMetadata: self.metadata.summary.isIndexed)
     }
 
     /// An upper bound on the encoded size, including the dot.

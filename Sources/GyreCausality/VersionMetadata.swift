@@ -50,6 +50,11 @@ public struct VersionMetadata: Hashable, Sendable {
         /// Whether the last field is a control field. Otherwise no field counts as one.
         var hasControls = false
         var collectionKind: Collection.Kind?
+        /// Whether a field stores the terms of an index.
+        var hasTerms = false
+
+        /// See `VersionOutline.hasIndexedMetadata`.
+        var isIndexed: Bool { self.hasTerms || self.has(.fieldsEnd) }
 
         func has(_ field: ControlField) -> Bool { self.controls & field.bit != 0 }
     }
@@ -150,6 +155,7 @@ public struct VersionMetadata: Hashable, Sendable {
             let name = buffer.bytes(ofLast: nameBytes)
             summary.hasControls = name.first == 0
             summary.controls |= ControlField(named: name)?.bit ?? 0
+            if !summary.hasControls, IndexTerms.isFieldName(name) { summary.hasTerms = true }
             _ = try buffer.skipCounted(bytesMax: Self.fieldBytesMax - nameBytes)
         }
         if !summary.hasControls { summary.controls = 0 }

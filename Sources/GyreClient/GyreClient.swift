@@ -164,7 +164,7 @@ public final class GyreClient: Sendable {
         let quorums = WriteQuorums(reads: options.reads, writes: options.writes)
         let (seen, readBelowQuorum, _) = try await self.seen(
             options.mode, of: name, quorums, isDelete: false, within: time)
-        let metadata = try Self.metadata(options.contentType, options.metadata)
+        let metadata = try Self.metadata(options.contentType, options.metadata, options.indexes)
         var request = PutRequest(
             id: self.requests.next(), name: name, seen: seen, value: value, metadata: metadata,
             timeToLiveMilliseconds: options.timeToLive.map { UInt64(max(1, $0.span.wholeMilliseconds)) },
@@ -335,12 +335,24 @@ public final class GyreClient: Sendable {
     }
 
     /// Builds the metadata that is stored with a value. Throws if it is reserved or exceeds a size limit.
-    package static func metadata(_ contentType: String, _ fields: [UserMetadata]) throws(GyreError) -> VersionMetadata {
+    static func metadata(
+        _ contentType: String, _ fields: [UserMetadata], _ indexes: [String: [IndexTerm]]
+    ) throws(GyreError) -> VersionMetadata {
+        var terms = IndexTerms()
+        do { if !indexes.isEmpty { terms = try IndexTerms(indexes) } } catch {
+            throw GyreError(.badRequest, error.description)
+        }
+        return try Self.metadata(contentType, fields, terms: terms)
+    }
+
+    package static func metadata(
+        _ contentType: String, _ fields: [UserMetadata], terms: IndexTerms
+    ) throws(GyreError) -> VersionMetadata {
         let metadata: VersionMetadata
         do throws(DecodeError) {
             metadata = try VersionMetadata(
                 contentType: ByteBuffer(string: contentType),
-                fields: fields.map { MetadataField(name: $0.name, value: $0.value) }
+                fields: fields.map { MetadataField(name: $0.name, value: $0.value) } + terms.fields
             )
         } catch {
             throw GyreError(.badRequest, "the content type or the metadata exceeds a size limit")

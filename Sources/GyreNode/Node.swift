@@ -28,6 +28,8 @@ public struct Node: ~Copyable {
     public internal(set) var ring: Ring
     /// The second ring during a ring change. Writes go to the owners in both rings.
     public internal(set) var otherRing: Ring?
+    /// Whether there is an `otherRing`. A comparison with nil would copy the ring.
+    var hasOtherRing: Bool { if case .some = self.otherRing { true } else { false } }
     /// The number of completed ring changes.
     public var ringEpoch: UInt64 { self.ringChange.state.version }
     /// Whether this node may store and send what the previous release cannot read. Cached from its member record.

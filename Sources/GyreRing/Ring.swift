@@ -15,6 +15,8 @@ public struct Ring: Sendable, Equatable {
     /// The number of owners of each partition: N, or the number of members if that is smaller.
     public let ownersPerPartition: Int
     private let flat: [NodeID]
+    /// The partitions that each of `members` owns.
+    private let owned: [PartitionSet]
     private let shift: UInt64
 
     /// Computes the placement. `members` may be empty and in any order.
@@ -33,8 +35,11 @@ public struct Ring: Sendable, Equatable {
         self.options = options
         self.ownersPerPartition = min(options.replicas, sorted.count)
         self.shift = UInt64(64 - options.partitionCount.trailingZeroBitCount)
-        self.flat =
-            sorted.isEmpty ? [] : Placement(members: sorted, options: options).owners.map { sorted[$0].node }
+        let owners = sorted.isEmpty ? [] : Placement(members: sorted, options: options).owners
+        self.flat = owners.map { sorted[$0].node }
+        var owned = Array(repeating: PartitionSet(), count: sorted.count)
+        for (slot, member) in owners.enumerated() { owned[member].insert(slot / self.ownersPerPartition) }
+        self.owned = owned
         let head = [UInt64(options.partitionCount).littleEndian, UInt64(options.replicas).littleEndian]
         let words = head + self.flat.map { $0.rawValue.littleEndian }
         self.hash = words.withUnsafeBytes { StableHash.xxh3($0) }
@@ -49,6 +54,16 @@ public struct Ring: Sendable, Equatable {
     public func owners(of partition: PartitionID) -> ArraySlice<NodeID> {
         let start = partition.index * self.ownersPerPartition
         return self.flat[start..<start + self.ownersPerPartition]
+    }
+
+    /// The partitions of a range that `node` owns. Those of the whole ring are precomputed.
+    public func partitions(of node: NodeID, among range: ClosedRange<Int>) -> PartitionSet {
+        guard range.count == self.options.partitionCount else {
+            return PartitionSet(count: range.count) {
+                self.owners(of: PartitionID(index: range.lowerBound + $0)).contains(node)
+            }
+        }
+        return self.members.firstIndex { $0.node == node }.map { self.owned[$0] } ?? PartitionSet()
     }
 
     /// The owners of the partition of `token`, with each unhealthy owner replaced by a fallback node.

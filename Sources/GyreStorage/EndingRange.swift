@@ -33,7 +33,7 @@ public struct Ending: Hashable, Comparable, Sendable {
 
     /// The additional sort key of `record`, or nil unless it is a hash in which all fields expire.
     public init?(ofFieldsIn record: ObjectRecord) {
-        guard record.mayHaveFieldsEnd, let end = Siblings.fieldsEnd(of: record.body) else { return nil }
+        guard record.mayHaveIndexedMetadata, let end = Siblings.fieldsEnd(of: record.body) else { return nil }
         self.init(fieldsEnd: end)
     }
 

@@ -67,7 +67,9 @@ extension ObjectRecord {
         case .digest, .head, .headDigest: return nil
         case .record, .tail: break
         }
-        guard let version = Siblings(journal: self.body)?.versions.first, let end = version.journal?.length else {
+        guard Siblings.isJournal(self.body), let version = Siblings(journal: self.body)?.versions.first,
+            let end = version.journal?.length
+        else {
             return nil
         }
         let wanted = if case .tail(let mark) = depth { version.bytes(after: mark) } else { version.journalBytes }

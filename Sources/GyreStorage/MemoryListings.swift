@@ -60,8 +60,9 @@ extension MemoryEngine {
     public func entries(in range: IndexRange, countMax: Int) -> IndexPage {
         let names = self.durable.keys.filter { $0.target == nil && $0.name.bucket == range.bucket }.map(\.name)
         let entries = names.filter { !self.lostEntries.contains($0) }
-            .compactMap { SortedIndex.entry(of: $0, self.storedRecord($0)) }
-            .filter { range.contains($0.position) }
+            .flatMap { SortedIndex.entries(of: $0, self.storedRecord($0)) }
+            .filter { $0.index == range.index && range.contains($0.entry.position) }
+            .map(\.entry)
             .sorted { range.reaches($0.position, before: $1.position) }
         return IndexPage(entries: Array(entries.prefix(countMax)), isCutOff: entries.count > countMax)
     }

@@ -23,25 +23,25 @@ public struct ObjectRecord: Sendable {
     public let versionCount: Int
     /// Whether any version has an expiry.
     public let hasExpiry: Bool
-    /// False if the record is known not to be a hash in which all fields expire. This saves each write a scan of `body`.
-    public let mayHaveFieldsEnd: Bool
+    /// False if no version has `VersionOutline.hasIndexedMetadata`. This saves each write two scans of `body`.
+    public let mayHaveIndexedMetadata: Bool
 
     /// The caller must ensure that the other arguments match `body`.
     public init(
-        body: ByteBuffer, digest: RecordDigest, versionCount: Int, hasExpiry: Bool, mayHaveFieldsEnd: Bool = true
+        body: ByteBuffer, digest: RecordDigest, versionCount: Int, hasExpiry: Bool, mayHaveIndexedMetadata: Bool = true
     ) {
         self.body = body
         self.digest = digest
         self.versionCount = versionCount
         self.hasExpiry = hasExpiry
-        self.mayHaveFieldsEnd = mayHaveFieldsEnd
+        self.mayHaveIndexedMetadata = mayHaveIndexedMetadata
     }
 
     /// The record whose only version is `version`.
     init(body: ByteBuffer, digest: RecordDigest, of version: VersionOutline) {
         self.init(
             body: body, digest: digest, versionCount: 1, hasExpiry: version.hasExpiry,
-            mayHaveFieldsEnd: version.hasFieldsEnd)
+            mayHaveIndexedMetadata: version.hasIndexedMetadata)
     }
 
     /// Whether the record counts as a key rather than as a tombstone.

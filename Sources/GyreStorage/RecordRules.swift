@@ -374,6 +374,6 @@ public enum RecordRules {
         ObjectRecord(
             body: body, digest: digest, versionCount: siblings.versions.count,
             hasExpiry: siblings.versions.contains { $0.expiry != nil },
-            mayHaveFieldsEnd: siblings.versions.contains { $0.metadata.hasFieldsEnd })
+            mayHaveIndexedMetadata: siblings.versions.contains { $0.outline.hasIndexedMetadata })
     }
 }

@@ -1,30 +1,51 @@
 public import GyreBase
+import GyreCausality
 public import NIOCore
 
 /// Derives the entries of the sorted indexes from records (docs/internals/queries.md).
 ///
-/// A live record in an ordered bucket has one entry. Its storage key consists of the table, the bucket and the name of
-/// the index, each with a length byte, and the position. Its value is the size class.
+/// A live record has an entry for each term of each stored version, and in an ordered bucket also one for its key. The
+/// storage key of an entry consists of the table, the bucket and the name of the index, each with a length byte, and the
+/// position. Its value is the size class.
 public enum SortedIndex {
-    /// The entry of a record with this footprint; nil if it has none.
-    public static func entry(of name: ObjectName, _ footprint: Footprint) -> IndexEntry? {
-        guard name.isOrdered, footprint.isLive else { return nil }
-        let bits = UInt32.bitWidth - (footprint.bytes - 1).leadingZeroBitCount
-        return IndexEntry(position: name.key, sizeClass: UInt8(bits))
+    /// An entry, and the name of the index that has it.
+    public struct Entry: Hashable, Sendable {
+        public let index: ByteBuffer
+        public let entry: IndexEntry
     }
 
-    /// The entry of a stored record. A corrupt record counts as live, so that a query reads and heals it.
-    public static func entry(of name: ObjectName, _ stored: StoredRecord) -> IndexEntry? {
+    /// Whether a record can have entries. This does not decode an ordinary record.
+    @inline(__always)
+    public static func concerns(_ name: ObjectName, _ record: ObjectRecord) -> Bool {
+        name.isOrdered || record.mayHaveIndexedMetadata && Siblings.hasTerms(record.body)
+    }
+
+    /// The entries of a stored record. The key of a corrupt record has one, so that a query reads and heals it.
+    public static func entries(of name: ObjectName, _ stored: StoredRecord) -> Set<Entry> {
         switch stored {
-        case .absent: nil
-        case .corrupt: name.isOrdered ? IndexEntry(position: name.key, sizeClass: 0) : nil
-        case .present(let record): self.entry(of: name, Footprint(record))
+        case .absent: return []
+        case .corrupt: return Self.keyEntries(of: name, sizeClass: 0)
+        case .present(let record):
+            let footprint = Footprint(record)
+            guard footprint.isLive else { return [] }
+            let sizeClass = UInt8(UInt32.bitWidth - (footprint.bytes - 1).leadingZeroBitCount)
+            var entries = Self.keyEntries(of: name, sizeClass: sizeClass)
+            guard Siblings.hasTerms(record.body), let siblings = try? Siblings(encoded: record.body) else {
+                return entries
+            }
+            for index in siblings.versions.flatMap({ IndexTerms($0.metadata).indexes }) {
+                for term in index.terms {
+                    let entry = IndexEntry(position: index.name.position(of: term, key: name.key), sizeClass: sizeClass)
+                    entries.insert(Entry(index: index.name.bytes, entry: entry))
+                }
+            }
+            return entries
         }
     }
 
     /// The storage key of a position in an index.
     public static func key(of position: ByteBuffer, in bucket: ByteBuffer, index: ByteBuffer) -> ByteBuffer {
-        var writer = ByteWriter(capacity: 3 + bucket.readableBytes + index.readableBytes + position.readableBytes)
+        var writer = ByteWriter(capacity: 4 + bucket.readableBytes + index.readableBytes + position.readableBytes)
         writer.writeInteger(StorageTable.indexes.rawValue)
         for name in [bucket, index] {
             writer.writeInteger(UInt8(clamping: name.readableBytes))
@@ -32,5 +53,10 @@ public enum SortedIndex {
         }
         writer.writeImmutableBuffer(position)
         return writer.finish()
+    }
+
+    private static func keyEntries(of name: ObjectName, sizeClass: UInt8) -> Set<Entry> {
+        guard name.isOrdered else { return [] }
+        return [Entry(index: IndexRange.keyIndex, entry: IndexEntry(position: name.key, sizeClass: sizeClass))]
     }
 }

@@ -25,7 +25,7 @@ struct BackupPass: Sendable {
     let names: [NodeID: String]
     let meter: any BackupMeter
     /// False while the cluster can return to the previous release, which cannot read indexes with expiries.
-    var recordsExpiries = true
+    var hasAdoptedCurrent = true
 
     func run() async throws -> Outcome {
         let source = WatchedSource(self.source)
@@ -72,7 +72,8 @@ struct BackupPass: Sendable {
         -> Outcome
     {
         let copy = PartitionCopy(
-            earlier, from: source, to: self.writer, shape: shape, salt: self.salt, recordsExpiries: self.recordsExpiries
+            earlier, from: source, to: self.writer, shape: shape, salt: self.salt,
+            hasAdoptedCurrent: self.hasAdoptedCurrent
         )
         let owners = self.source.owners(of: earlier.partition)
         var failures: [NodeID: GyreError] = [:]

@@ -76,7 +76,7 @@ struct ClusterCopy: Sendable {
         let salt = MerkleSalt(cluster: status.reports[0].cluster)
         return BackupPass(
             source: source, writer: writer, salt: salt, names: names, meter: self.meter,
-            recordsExpiries: status.hasAdoptedCurrent)
+            hasAdoptedCurrent: status.hasAdoptedCurrent)
     }
 
     // MARK: - The cut

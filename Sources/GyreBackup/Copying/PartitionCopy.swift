@@ -19,7 +19,7 @@ final class PartitionCopy {
     private let shape: MerkleShape
     private let salt: MerkleSalt
     private let earlier: PartitionIndex
-    private let recordsExpiries: Bool
+    private let hasAdoptedCurrent: Bool
 
     /// The objects of the earlier backup whose files are still intact, by name.
     private var known: [ObjectName: KeptObject] = [:]
@@ -44,9 +44,9 @@ final class PartitionCopy {
     /// Starts from the partition's index in an earlier backup, which may be empty.
     init(
         _ earlier: PartitionIndex, from source: any BackupSource, to writer: BackupWriter, shape: MerkleShape,
-        salt: MerkleSalt, recordsExpiries: Bool
+        salt: MerkleSalt, hasAdoptedCurrent: Bool
     ) {
-        self.recordsExpiries = recordsExpiries
+        self.hasAdoptedCurrent = hasAdoptedCurrent
         self.source = source
         self.writer = writer
         self.shape = shape
@@ -204,8 +204,14 @@ final class PartitionCopy {
         var incoming: [(entry: NamedRecord, siblings: Siblings, object: KeptObject)] = []
         var conflicts: [RecordEntry] = []
         for entry in entries {
+            // Nodes of the previous release list such keys under other tokens than this program computes.
+            guard self.hasAdoptedCurrent || !entry.name.isOrdered else {
+                throw BackupError(
+                    "the cluster has a bucket whose name ends in '\(OrderedBucket.suffix)', and has not been upgraded; "
+                        + "take the backup with gyre \(FormatVersion.previousRelease)")
+            }
             let siblings = try Siblings(encoded: entry.record)
-            let object = KeptObject(entry, siblings, recordsExpiry: self.recordsExpiries)
+            let object = KeptObject(entry, siblings, recordsExpiry: self.hasAdoptedCurrent)
             let stored = self.stored[entry.name]
             guard stored?.digest != object.digest else { continue }
             incoming.append((entry, siblings, object))
@@ -220,7 +226,7 @@ final class PartitionCopy {
             var siblings = siblings
             siblings.merge(try Siblings(encoded: other))
             let merged = NamedRecord(name: entry.name, record: siblings.encoded)
-            self.stage(merged, as: KeptObject(merged, siblings, recordsExpiry: self.recordsExpiries))
+            self.stage(merged, as: KeptObject(merged, siblings, recordsExpiry: self.hasAdoptedCurrent))
         }
         if self.stagedBytes >= self.writer.runBytes { try self.writeStaged() }
     }

@@ -49,7 +49,8 @@ package final class ClusterView {
     package func learn(_ report: NodeStatus) {
         guard self.cluster.learn(report) else { return }
         self.report = report
-        self.reportedTime = (report.clock.clusterTime, .now())
+        // A node that has just started may know too few clocks to outvote its own.
+        if report.clock.disputeMilliseconds == nil { self.reportedTime = (report.clock.clusterTime, .now()) }
         let members = report.members.map(\.record).filter { $0.state != .removed }.sorted { $0.node < $1.node }
         if members != self.members {
             self.members = members

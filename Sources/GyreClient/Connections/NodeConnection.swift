@@ -203,6 +203,9 @@ package final class NodeConnection {
         }
         let left = (deadline - NIODeadline.now()).nanoseconds
         guard left > 0 else { return self.later(completion, .timeout) }
+        if self.isPreviousRelease, let refusal = request.refusalForPreviousRelease {
+            return self.loop.assumeIsolated().execute { completion(.success(.failed(refusal))) }
+        }
         let place = self.freePlaces.popLast() ?? self.calls.count
         self.generation = (self.generation + 1) & 0xFFFF_FFFF
         let tag = self.generation << 32 | UInt64(place)
@@ -230,6 +233,16 @@ package final class NodeConnection {
 
     /// Ends the connection; calls in flight fail.
     package func close() { self.end("closed by the client") }
+
+    private func complete(_ tag: UInt64, with response: ClientResponse) {
+        let place = Int(tag & 0xFFFF_FFFF)
+        // If the call has timed out, its slot is empty or belongs to a later call with another tag.
+        guard place < self.calls.count, self.calls[place].tag == tag else { return }
+        guard let completion = self.calls[place].completion else { return }
+        self.calls[place].completion = nil
+        self.freePlaces.append(place)
+        completion(.success(response))
+    }
 
     private func later(_ completion: @escaping Completion, _ failure: CallFailure) {
         self.loop.assumeIsolated().execute { completion(.failure(failure)) }
@@ -339,7 +352,11 @@ package final class NodeConnection {
             if let objection = self.admission(welcome) { return self.end("\(self.address.place) \(objection)") }
             self.isPreviousRelease = welcome.isOfPreviousRelease
             if self.isPreviousRelease {
-                do { try FrameEncoder.translateForPreviousRelease(&self.out) } catch {
+                do {
+                    for (tag, refusal) in try FrameEncoder.translateForPreviousRelease(&self.out) {
+                        self.loop.assumeIsolated().execute { self.complete(tag, with: .failed(refusal)) }
+                    }
+                } catch {
                     return self.end("a request cannot be sent to \(self.address.place): \(error)")
                 }
             }
@@ -349,14 +366,7 @@ package final class NodeConnection {
         case .response(WireLimits.goodbyeTag, .failed(.notMember)):
             // The node is shutting down, and has not executed any request that it has not answered.
             self.end(.notSent(reason: "\(self.address.place) is shutting down"))
-        case .response(let tag, let response):
-            let place = Int(tag & 0xFFFF_FFFF)
-            // If the call has timed out, its slot is empty or belongs to a later call with another tag.
-            guard place < self.calls.count, self.calls[place].tag == tag else { return }
-            guard let completion = self.calls[place].completion else { return }
-            self.calls[place].completion = nil
-            self.freePlaces.append(place)
-            completion(.success(response))
+        case .response(let tag, let response): self.complete(tag, with: response)
         case .hello, .request, .peer, .batch:
             self.end("\(self.address.place) sent a message that is not valid on a client connection")
         }

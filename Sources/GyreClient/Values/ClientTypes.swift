@@ -1,5 +1,5 @@
 import GyreBase
-import GyreCausality
+package import GyreCausality
 package import GyreMessages
 public import NIOCore
 
@@ -71,6 +71,9 @@ public struct Sibling: Hashable, Sendable {
     public let contentType: String
     /// The user-defined fields that were stored with the value.
     public let metadata: [UserMetadata]
+    /// The terms of the value, by the name of their index.
+    public var indexes: [String: [IndexTerm]] { self.terms.byName }
+    package let terms: IndexTerms
     /// When the coordinator accepted the write, in milliseconds since 1970-01-01T00:00Z. It does not determine which
     /// write replaces which.
     public let modifiedMilliseconds: UInt64
@@ -96,7 +99,10 @@ public struct Sibling: Hashable, Sendable {
         self.reader = Reader(decoder: decoder)
         self.value = version.value
         self.contentType = String(buffer: version.metadata.contentType)
-        self.metadata = version.metadata.shownFields.map { UserMetadata(name: $0.name, value: $0.value) }
+        self.metadata = version.metadata.shownFields.filter { !$0.isOfTerms }.map {
+            UserMetadata(name: $0.name, value: $0.value)
+        }
+        self.terms = IndexTerms(version.metadata)
         self.modifiedMilliseconds = version.time.wall.milliseconds
         self.expiryMilliseconds = version.expiry?.milliseconds
         self.dot = version.dot.description
@@ -135,6 +141,8 @@ public struct PutOptions: Hashable, Sendable {
     public var contentType = ""
     /// User-defined fields to store with the value: at most 64 fields of up to 4,096 bytes each.
     public var metadata: [UserMetadata] = []
+    /// The terms under which queries find the value, by the name of their index. A name ends in `_bin` or `_int`.
+    public var indexes: [String: [IndexTerm]] = [:]
     /// The TTL of the value; nil for the bucket's default. If the bucket has no default, the value does not expire.
     public var timeToLive: Duration?
     /// Whether the value never expires, even if its bucket has a default TTL.
@@ -158,13 +166,15 @@ public struct PutOptions: Hashable, Sendable {
     /// Creates options with the given values. Omitted arguments have their defaults.
     public init(
         mode: WriteMode = .readFirst, contentType: String = "", metadata: [UserMetadata] = [],
-        timeToLive: Duration? = nil, ifAbsent: Bool = false, reads: ReplicaCount = .standard,
+        indexes: [String: [IndexTerm]] = [:], timeToLive: Duration? = nil, ifAbsent: Bool = false,
+        reads: ReplicaCount = .standard,
         writes: ReplicaCount = .standard,
         primaryWrites: ReplicaCount = .standard, timeout: Duration? = nil
     ) {
         self.mode = mode
         self.contentType = contentType
         self.metadata = metadata
+        self.indexes = indexes
         self.timeToLive = timeToLive
         self.ifAbsent = ifAbsent
         self.reads = reads

@@ -17,11 +17,13 @@ struct EncodedValue: Sendable {
     let bytes: ByteBuffer
     let contentType: String
     let metadata: [UserMetadata]
+    var indexes: [String: [IndexTerm]] = [:]
 
     init(_ sibling: Sibling) {
         self.bytes = sibling.value
         self.contentType = sibling.contentType
         self.metadata = sibling.metadata
+        self.indexes = sibling.indexes
     }
 
     // MARK: - Encoding
@@ -29,6 +31,7 @@ struct EncodedValue: Sendable {
     /// Encodes `value` with the content type and the metadata of `options`.
     init(_ value: some Encodable, _ options: PutOptions, encoder: any ValueEncoder) throws(GyreError) {
         try self.init(value, contentType: options.contentType, metadata: options.metadata, encoder: encoder)
+        self.indexes = options.indexes
     }
 
     /// Encodes `value`. An empty `contentType` selects the default content type for the Swift type of `value`.
@@ -79,11 +82,12 @@ struct EncodedValue: Sendable {
         self.metadata = metadata
     }
 
-    /// `options` with the content type and the metadata of this value.
+    /// `options` with the content type, the metadata and the terms of this value.
     func applied(to options: PutOptions) -> PutOptions {
         var options = options
         options.contentType = self.contentType
         options.metadata = self.metadata
+        options.indexes = self.indexes
         return options
     }
 

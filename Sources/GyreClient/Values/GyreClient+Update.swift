@@ -25,6 +25,7 @@ extension GyreClient {
     ///   - type: the type of the value.
     ///   - contentType: the new content type. By default, the key keeps its content type if that also describes the new value.
     ///   - metadata: the new metadata. By default, the key keeps the metadata of its latest sibling.
+    ///   - indexes: computes the index terms of the new value. By default, the key keeps those of its latest sibling.
     ///   - timeToLive: the new TTL. By default, the key keeps its expiry.
     ///   - reads: R. The default is a majority.
     ///   - writes: W. It cannot be specified in a bucket with `conflicts=lww`.
@@ -40,6 +41,7 @@ extension GyreClient {
     @discardableResult
     public nonisolated(nonsending) func update<Value: Codable>(
         bucket: String, key: String, as type: Value.Type, contentType: String = "", metadata: [UserMetadata]? = nil,
+        indexes: ((Value) -> [String: [IndexTerm]])? = nil,
         timeToLive: Duration? = nil, reads: ReplicaCount = .standard, writes: ReplicaCount = .standard,
         attempts: Int = 32, timeout: Duration? = nil, encoder: (any ValueEncoder)? = nil,
         decoder: (any ValueDecoder)? = nil, merge: (Value, Value) -> Value,
@@ -61,9 +63,10 @@ extension GyreClient {
                 if try await update.delete() { return nil }
                 continue
             }
-            let encoded = try EncodedValue(
+            var encoded = try EncodedValue(
                 value, replacing: update.latest, contentType: contentType, metadata: metadata,
                 encoder: encoder ?? self.encoder)
+            encoded.indexes = indexes?(value) ?? update.latest?.indexes ?? [:]
             if try await update.put(encoded, timeToLive: timeToLive) { return value }
         }
         throw GyreError(

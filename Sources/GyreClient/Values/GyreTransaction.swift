@@ -109,11 +109,12 @@ public final class GyreTransaction: Sendable {
     /// `GyreClient.put`.
     public func put<Value: Encodable>(
         bucket: String, key: String, value: Value, contentType: String = "", metadata: [UserMetadata] = [],
-        timeToLive: Duration? = nil, encoder: (any ValueEncoder)? = nil
+        indexes: [String: [IndexTerm]] = [:], timeToLive: Duration? = nil, encoder: (any ValueEncoder)? = nil
     ) throws(GyreError) {
         let name = try GyreClient.name(bucket, key)
-        let encoded = try EncodedValue(
+        var encoded = try EncodedValue(
             value, contentType: contentType, metadata: metadata, encoder: encoder ?? self.client.encoder)
+        encoded.indexes = indexes
         let write = try ClientCommit.Write(name, storing: encoded, timeToLive: timeToLive)
         try self.update(name) { key in
             key.write = write
@@ -190,7 +191,8 @@ extension ClientCommit.Write {
     /// A put of `value`.
     init(_ name: ObjectName, storing value: EncodedValue, timeToLive: Duration?) throws(GyreError) {
         self.init(
-            name, value: value.bytes, metadata: try GyreClient.metadata(value.contentType, value.metadata),
+            name, value: value.bytes,
+            metadata: try GyreClient.metadata(value.contentType, value.metadata, value.indexes),
             timeToLiveMilliseconds: timeToLive.map { UInt64(max(1, $0.span.wholeMilliseconds)) })
     }
 }

@@ -3,18 +3,22 @@ import GyreCausality
 package import GyreMessages
 public import NIOCore
 
-/// A range of keys in an ordered bucket, whose name ends in `@ordered`. Keys sort by their bytes.
+/// A range of keys in an ordered bucket, whose name ends in `@ordered`, or a range of terms in a secondary index.
 ///
-/// A range within one group, such as `prefix: "s7/"`, involves only the owners of that group. Any other range involves
-/// every node.
+/// A range of keys within one group, such as `prefix: "s7/"`, involves only the owners of that group. Any other range
+/// involves every node.
 public struct Query: Hashable, Sendable {
     /// The bucket to read.
     public var bucket: String
-    /// Only keys that begin with these bytes are returned.
+    /// The secondary index to read. The bounds then apply to its terms, and the rows sort by term and key.
+    public var index: String?
+    /// The only term to return.
+    public var term: IndexTerm?
+    /// Only keys or terms that begin with these bytes are returned.
     public var prefix: ByteBuffer?
-    /// The lowest key to return.
+    /// The lowest key or term to return. An integer is written in decimal.
     public var from: ByteBuffer?
-    /// The highest key to return.
+    /// The highest key or term to return.
     public var to: ByteBuffer?
     /// Whether the rows come in descending order.
     public var reverse: Bool
@@ -30,10 +34,13 @@ public struct Query: Hashable, Sendable {
 
     /// Creates a query with bounds that are text. To use binary bounds, set the properties.
     public init(
-        bucket: String, prefix: String? = nil, from: String? = nil, to: String? = nil, reverse: Bool = false,
+        bucket: String, index: String? = nil, term: IndexTerm? = nil, prefix: String? = nil, from: String? = nil,
+        to: String? = nil, reverse: Bool = false,
         limit: Int? = nil, keysOnly: Bool = false, reads: ReplicaCount = .standard, timeout: Duration? = nil
     ) {
         self.bucket = bucket
+        self.index = index
+        self.term = term
         self.prefix = prefix.map { ByteBuffer(string: $0) }
         self.from = from.map { ByteBuffer(string: $0) }
         self.to = to.map { ByteBuffer(string: $0) }
@@ -47,9 +54,10 @@ public struct Query: Hashable, Sendable {
     /// The request for a page of at most `limit` rows.
     package func request(limit: Int, cursor: String?) throws(GyreError) -> QueryRequest {
         do throws(Failure) {
-            var request = try QueryRequest(
-                bucket: ByteBuffer(string: self.bucket), prefix: self.prefix, from: self.from, to: self.to,
-                isReversed: self.reverse)
+            let bounds = QueryBounds(
+                index: self.index.map { ByteBuffer(string: $0) }, term: self.term?.bytes, prefix: self.prefix,
+                from: self.from, to: self.to)
+            var request = try QueryRequest(bucket: ByteBuffer(string: self.bucket), bounds, isReversed: self.reverse)
             request.limit = limit
             request.keysOnly = self.keysOnly
             request.reads = self.reads.size
@@ -64,6 +72,8 @@ public struct Query: Hashable, Sendable {
 public struct QueryRow: Hashable, Sendable {
     /// The key as it is stored.
     public let keyBytes: ByteBuffer
+    /// The term by which the key was found; nil in a range of keys. A key has one row for each matching term.
+    public let term: IndexTerm?
     /// The same result as a get of the key, except that the value of a collection is empty. Nil with `keysOnly`.
     public let result: GetResult?
 
@@ -133,7 +143,7 @@ extension GyreClient {
     /// once and in order. They are not a snapshot.
     ///
     /// - Throws: `GyreError`. Its code is `unavailable` if fewer than R owners of the range are reachable, and
-    ///   `badRequest` if the bucket is not ordered or the cursor belongs to another query.
+    ///   `badRequest` if the bounds are invalid or the cursor belongs to another query.
     public func page(of query: Query, cursor: String? = nil) async throws(GyreError) -> QueryPage {
         let request = try query.request(limit: query.limit ?? QueryRequest.defaultLimit, cursor: cursor)
         let answer = try await self.answer(to: request, timeout: query.timeout)
@@ -146,7 +156,8 @@ extension GyreClient {
                 }
                 result = GetResult(shown: siblings, of: name, decoder: self.decoder)
             }
-            rows.append(QueryRow(keyBytes: row.key, result: result))
+            let term = request.range.termIndex.map { IndexTerm(row.term, of: $0) }
+            rows.append(QueryRow(keyBytes: row.key, term: term, result: result))
         }
         return QueryPage(rows: rows, cursor: request.cursor(after: answer))
     }

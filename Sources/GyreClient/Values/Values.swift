@@ -24,12 +24,14 @@ extension GyreClient {
     @discardableResult @_disfavoredOverload
     public func put<Value: Encodable>(
         bucket: String, key: String, value: Value, mode: WriteMode = .readFirst, contentType: String = "",
-        metadata: [UserMetadata] = [], timeToLive: Duration? = nil, ifAbsent: Bool = false,
+        metadata: [UserMetadata] = [], indexes: [String: [IndexTerm]] = [:], timeToLive: Duration? = nil,
+        ifAbsent: Bool = false,
         reads: ReplicaCount = .standard, writes: ReplicaCount = .standard, primaryWrites: ReplicaCount = .standard,
         timeout: Duration? = nil, encoder: (any ValueEncoder)? = nil
     ) async throws(GyreError) -> WriteResult {
         let options = PutOptions(
-            mode: mode, contentType: contentType, metadata: metadata, timeToLive: timeToLive, ifAbsent: ifAbsent,
+            mode: mode, contentType: contentType, metadata: metadata, indexes: indexes, timeToLive: timeToLive,
+            ifAbsent: ifAbsent,
             reads: reads, writes: writes, primaryWrites: primaryWrites, timeout: timeout)
         return try await self.put(bucket: bucket, key: key, value: value, options: options, encoder: encoder)
     }

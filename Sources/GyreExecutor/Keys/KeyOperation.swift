@@ -30,6 +30,10 @@ extension KeyOperation {
         guard key.stored?.siblings.count ?? 0 <= 1 else { throw .unresolvedSiblings }
         switch self {
         case .increment(let amount):
+            guard key.stored?.version.metadata.hasTerms != true else {
+                throw .badRequest(
+                    "the value has index terms, which a counter cannot keep; write the new value with a put")
+            }
             return .incremented(sum: try Failure.on { () throws(KeyError) in try key.increment(by: amount) })
         case .change(let change):
             var members = try change.target(in: &key)

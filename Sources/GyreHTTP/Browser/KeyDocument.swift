@@ -72,11 +72,12 @@ struct KeyDocument {
             }
             return all.isEmpty(at: self.now) ? nil : .object(fields + self.members(of: all, room: room))
         }
-        let metadata = version.metadata.shownFields
+        let metadata = version.metadata.shownFields.filter { !$0.isOfTerms }
         var notes = Excerpts(bytesMax: room / max(1, 4 * metadata.count))
         fields.append(JSONText.field("content_type", version.metadata.contentType))
         fields.append(
             ("metadata", .list(metadata.map { .object(notes.of("name", $0.name) + notes.of("value", $0.value)) })))
+        if version.metadata.hasTerms { fields.append(("indexes", IndexTerms(version.metadata).json)) }
         var value = Excerpts(bytesMax: min(room, self.limit(Self.stringBytesMax)))
         guard let string = self.string else { return .object(fields + value.of("value", version.value)) }
         let beginning = string.slice(0..<min(string.count, value.bytesMax + 1))

@@ -20,6 +20,8 @@ extension HTTPField.Name {
     static let link = Self.known("Link")
     /// The prefix of user metadata headers, in lower case.
     static let metadataPrefix = "x-riak-meta-"
+    /// The prefix of the headers with index terms, in lower case.
+    static let indexPrefix = "x-riak-index-"
 
     private static func known(_ text: String) -> HTTPField.Name {
         guard let name = HTTPField.Name(text) else { preconditionFailure("\(text) is not the name of a header") }
@@ -188,7 +190,8 @@ struct ObjectAnswer {
         var fields = HTTPFields()
         fields[.contentType] = Self.contentType(of: version)
         self.addValidators(to: &fields, [version], version.vtag)
-        for field in version.metadata.shownFields {
+        fields.append(contentsOf: IndexTerms(version.metadata).headers)
+        for field in version.metadata.shownFields where !field.isOfTerms {
             let value = String(buffer: field.value)
             let name =
                 field.name == MetadataField.encodingName

@@ -76,13 +76,17 @@ struct ObjectRequest {
                 MetadataField(
                     name: ByteBuffer(substring: name), value: try Self.kept(field.value, field.name.rawName)))
         }
+        var terms = IndexTerms()
+        for field in fields where field.name.canonicalName.hasPrefix(HTTPField.Name.indexPrefix) {
+            try terms.add(header: field.name, try Self.kept(field.value, field.name.rawName))
+        }
         let metadata: VersionMetadata
         do throws(DecodeError) {
-            metadata = try VersionMetadata(contentType: type, fields: kept)
+            metadata = try VersionMetadata(contentType: type, fields: kept + terms.fields)
         } catch {
             throw .badRequest(
                 "the metadata is too large: Content-Type is limited to \(VersionMetadata.contentTypeBytesMax) bytes, "
-                    + "and X-Riak-Meta-* to \(VersionMetadata.fieldsMax) headers of "
+                    + "and X-Riak-Meta-* and X-Riak-Index-* together to \(VersionMetadata.fieldsMax) headers of "
                     + "\(VersionMetadata.fieldBytesMax) bytes each")
         }
         guard Collection.Kind(metadata) == nil else {

@@ -25,14 +25,15 @@ extension ObjectRoutes {
         return Answer(confidential: document)
     }
 
-    /// The request for the bounds in the parameters `prefix`, `from` and `to`.
+    /// The request for the bounds in the parameters.
     static func queryRequest(
         _ bucket: BucketName, _ query: Query, cursor: String?, isReversed: Bool
     ) throws(Refusal) -> QueryRequest {
         do {
-            var request = try QueryRequest(
-                bucket: bucket.bytes, prefix: query.bytes("prefix"), from: query.bytes("from"), to: query.bytes("to"),
-                isReversed: isReversed)
+            let bounds = QueryBounds(
+                index: query.bytes("index"), term: query.bytes("term"), prefix: query.bytes("prefix"),
+                from: query.bytes("from"), to: query.bytes("to"))
+            var request = try QueryRequest(bucket: bucket.bytes, bounds, isReversed: isReversed)
             if let cursor, !cursor.isEmpty { try request.resume(at: cursor) }
             return request
         } catch { throw Refusal(error) }

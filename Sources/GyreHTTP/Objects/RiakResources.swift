@@ -9,7 +9,8 @@ enum RiakResources {
     /// The path of each Riak resource. These are the current paths, not the legacy ones under `/riak`.
     private static let paths = [
         ("riak_kv_wm_bucket_type", "/types"),
-        ("riak_kv_wm_buckets", "/buckets"), ("riak_kv_wm_keylist", "/buckets"), ("riak_kv_wm_object", "/buckets"),
+        ("riak_kv_wm_buckets", "/buckets"), ("riak_kv_wm_index", "/buckets"), ("riak_kv_wm_keylist", "/buckets"),
+        ("riak_kv_wm_object", "/buckets"),
         ("riak_kv_wm_ping", "/ping"), ("riak_kv_wm_props", "/buckets"), ("riak_kv_wm_stats", "/stats"),
     ]
 

@@ -195,6 +195,7 @@ struct HTTPUse: Equatable {
                 key: name.key)
         case .keys(let bucket): self.init(.bucket(isRead ? .list : .write, bucket.bytes), isRead ? "list" : "put")
         case .query(let bucket): self.init(.bucket([.read, .list], bucket.bytes), "query")
+        case .riakIndex(let path): self.init(.bucket([.read, .list], path.bucket.bytes), "query")
         // Each operation of a batch is authorized separately.
         case .batch: self.init(.login, "batch")
         case .buckets: self.init(.everywhere(.list), "bucket list")

@@ -133,6 +133,7 @@ struct HTTPRoutes: Sendable {
             return try await self.buckets.keys(
                 of: bucket, query, visible, withProperties: try query.flag("props", standard: true))
         case .query(let bucket): return try await self.objects.rows(of: bucket, query)
+        case .riakIndex(let path): return try await RiakIndexRoute(path, query, objects: self.objects).answer()
         case .batch(let bucket):
             let route = BatchRoute(objects: self.objects, access: self.access, memory: self.memory)
             return try await route.answer(bucket, query, request.head, body, for: requester, channel)

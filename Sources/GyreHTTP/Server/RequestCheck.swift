@@ -82,7 +82,10 @@ struct RequestCheck {
             if self.method == .post { return Self.putParameters }
             guard self.isRead else { return ["timeout"] }
             return try self.query.listsKeys() ? Self.listParameters : ["keys", "timeout"]
-        case .query: return ["prefix", "from", "to", "reverse", "limit", "cursor", "keys_only", "r", "timeout"]
+        case .riakIndex:
+            return ["return_terms", "max_results", "continuation", "stream", "pagination_sort", "timeout"]
+        case .query:
+            return ["index", "term", "prefix", "from", "to", "reverse", "limit", "cursor", "keys_only", "r", "timeout"]
         case .batch: return Self.deleteParameters
         case .buckets: return ["buckets", "encoding", "timeout"]
         case .properties: return ["timeout"]
@@ -162,7 +165,8 @@ struct RequestCheck {
         case "x-riak-clientid": return nil
         case _ where name.hasPrefix(HTTPField.Name.metadataPrefix):
             return self.isUpdate ? "omit it, because a counter, set or map has no metadata" : nil
-        case _ where name.hasPrefix("x-riak-index-"): return "omit it, because Gyre has no secondary indexes"
+        case _ where name.hasPrefix(HTTPField.Name.indexPrefix):
+            return self.hasPreconditions && !self.isTyped ? nil : "omit it, because only a plain value can have terms"
         default: return name.hasPrefix("x-riak-") ? "omit it" : nil
         }
     }

@@ -17,6 +17,8 @@ enum Route: Equatable {
     case keys(BucketName)
     /// `/buckets/B/query`.
     case query(BucketName)
+    /// `/buckets/B/index/NAME/TERM` and `/buckets/B/index/NAME/FROM/TO`.
+    case riakIndex(RiakIndexPath)
     /// `/buckets/B/batch`.
     case batch(BucketName)
     /// `/buckets`.
@@ -72,7 +74,8 @@ enum Route: Equatable {
         case .properties: [.get, .head, .put, .delete]
         case .oldBucket: [.get, .head, .put, .post]
         case .repairProgress: [.get, .head, .delete]
-        case .typeProperties, .query, .buckets, .explain, .me, .bucketPage, .keyPage, .keyDocument, .panel, .changes,
+        case .typeProperties, .query, .riakIndex, .buckets, .explain, .me, .bucketPage, .keyPage, .keyDocument, .panel,
+            .changes,
             .fixed:
             [.get, .head]
         }
@@ -109,6 +112,7 @@ enum Route: Equatable {
         case ("buckets", 3) where words[2] == "props": self = .properties(try Self.bucket(words[1]))
         case ("buckets", 3) where words[2] == "query" && type == nil: self = .query(try Self.bucket(words[1]))
         case ("buckets", 3) where words[2] == "batch" && type == nil: self = .batch(try Self.bucket(words[1]))
+        case ("buckets", 5...6) where words[2] == "index" && type == nil: self = .riakIndex(try Self.indexPath(words))
         // A key may contain unescaped slashes, even at its end.
         case ("buckets", 4...) where words[2] == "keys" && type == nil:
             self = .object(try Self.name(words[1], words[3...].joined(separator: "/"), plusIsSpace: true))
@@ -146,6 +150,13 @@ enum Route: Equatable {
         } catch { throw self.refusal(error) }
         guard let route else { throw .noRoute }
         return route
+    }
+
+    private static func indexPath(_ words: [Substring]) throws(Refusal) -> RiakIndexPath {
+        RiakIndexPath(
+            bucket: try self.bucket(words[1]), index: try self.bytes(words[3], plusIsSpace: true),
+            from: try self.bytes(words[4], plusIsSpace: true),
+            to: words.count == 6 ? try self.bytes(words[5], plusIsSpace: true) : nil)
     }
 
     /// - Parameter plusIsSpace: Whether `+` decodes to a space. Riak clients use that encoding even in paths.

@@ -188,6 +188,7 @@ function showValue(parent, value, title, pick, opened) {
   if (value.members) return showMembers(place, value, pick, opened);
   const notes = value.metadata.map((one) => [excerpt(one, "name"), excerpt(one, "value")]);
   if (value.content_type !== "") notes.unshift(["content type", excerpt(value, "content_type")]);
+  for (const [index, terms] of Object.entries(value.indexes ?? {})) notes.push(["index " + index, terms.join(", ")]);
   if (notes.length > 0) facts(add(place, "dl", undefined, "facts metadata"), notes);
   showString(place, value, title === "merged" ? null : opened);
 }

@@ -382,10 +382,9 @@ function numbers(id, items) {
 function drawCharts() {
   const seconds = view.seconds;
   if (seconds.length === 0 || view.tab !== "overview") return;
-  const of = (name) => seconds.map((second) => second.operations[name].count);
   const puts = seconds.map((second) => second.operations.put.count + second.operations.delete.count);
-  const gets = of("get");
-  const bad = seconds.map((second) => ["put", "get", "delete"].reduce(
+  const gets = seconds.map((second) => second.operations.get.count + second.operations.query.count);
+  const bad = seconds.map((second) => ["put", "get", "delete", "query"].reduce(
     (sum, name) => sum + second.operations[name].count - second.operations[name].good, 0));
   const most = Math.max(10, ...puts, ...gets, ...bad);
   const step = niceStep(most / 3);

@@ -14,12 +14,20 @@ enum MomentText {
 
     static func read(_ text: String) throws -> UInt64 {
         if let number = Int64(text), number >= Self.year1973 { return UInt64(number) }
-        guard let moment = RFC3339.parse(text) else {
+        guard let moment = RFC3339.parse(text) ?? RFC3339.parse(Self.standardized(text)) else {
             throw TableError(
-                "\(TableError.quote(text)) is not a valid timestamp; use a date and time with a time zone, such "
+                "\(TableError.quote(text)) is not a valid timestamp; use a date and time from 1970 on with a time zone, such "
                     + "as 2030-01-31T12:00:00Z, or milliseconds since 1970"
             )
         }
         return moment.milliseconds
+    }
+
+    /// Adds missing seconds, and rewrites the zones `UTC`, `GMT` and those that follow a space.
+    private static func standardized(_ text: String) -> String {
+        let minutesEnd = "2030-01-31T12:00".count
+        var rest = text.dropFirst(minutesEnd).uppercased().filter { $0 != " " }
+        if rest.hasSuffix("UTC") || rest.hasSuffix("GMT") { rest = rest.dropLast(3) + "Z" }
+        return text.prefix(minutesEnd) + (rest.first == ":" ? "" : ":00") + rest
     }
 }

@@ -36,6 +36,8 @@ package struct TableStyle: Sendable {
     package var isPlain = false
     /// The columns or fields that form the key, for a file that does not have the layout of an export.
     package var keyColumns: [KeyColumn] = []
+    /// The columns or fields that give each row its index terms. They need `keyColumns`.
+    package var indexColumns: [IndexColumn] = []
     /// The encoding of a file that is read. Files are always written in UTF-8.
     package var encoding = TextEncoding.utf8
 
@@ -47,12 +49,14 @@ package struct TableReader {
     private let style: TableStyle
     private var lines: LineReader
     private var csv: CSVReader?
-    /// The line number of each key seen so far, by the key's hash. The dictionary is never iterated.
+    /// The line number of each key seen so far, by the key's hash. No result depends on the dictionary's order.
     private var seen: [UInt128: Int] = [:]
     /// The number of the line on which the last row read begins, or the number of that row among `records`.
     private var line = 0
     /// The remaining records of a file that is one JSON document; nil for any other file.
     private var records: ArraySlice<String>?
+    /// The index columns that no row has had. A JSON object may lack one, but a name that all lack is a mistake.
+    private var unseenColumns: [IndexColumn]
 
     /// Notes for the user about how the file was interpreted.
     package var notes: [String] { self.csv?.notes ?? [] }
@@ -65,6 +69,7 @@ package struct TableReader {
     /// `more` returns the next chunk of the file, or an empty buffer at the end.
     package init(_ style: TableStyle, more: @escaping () throws -> ByteBuffer) throws {
         self.style = style
+        self.unseenColumns = style.indexColumns
         self.lines = try LineReader(style.encoding, more: more)
         guard style.format == .csv else { return }
         do { self.csv = try CSVReader(&self.lines, style) } catch let error as TableError {
@@ -77,7 +82,13 @@ package struct TableReader {
     /// - Throws: `TableError` with the line number and the cause.
     package mutating func next() throws -> [TableRow]? {
         do {
-            guard let first = try self.row() else { return nil }
+            guard let first = try self.row() else {
+                if let line = self.seen.values.min(), let column = self.unseenColumns.first {
+                    self.line = line
+                    throw column.missingError
+                }
+                return nil
+            }
             var name: String { "the key \(TableError.quote(String(buffer: first.key)))" }
             let chosen = ByteBuffer(string: self.style.bucket ?? TableStyle.defaultBucket)
             let bucket = first.bucket ?? chosen
@@ -162,18 +173,27 @@ package struct TableReader {
     }
 
     /// Converts an object to a row. With key columns, a JSON line is stored unchanged. The other cells of a CSV row
-    /// become a hash. In an ordered bucket, all its cells become a JSON object instead, which a query returns whole.
-    private func row(_ object: JSONText, document: String?) throws -> TableRow {
+    /// become a hash. In an ordered bucket or with index columns, all its cells become a JSON object instead, which a
+    /// query returns whole.
+    private mutating func row(_ object: JSONText, document: String?) throws -> TableRow {
         let columns = self.style.keyColumns
         guard !columns.isEmpty else { return try TableRow(object) }
         let fields = try object.pairs()
         let key = ("key", JSONText.text(try columns.key(from: fields)))
         let isOrdered = self.style.bucket.map { OrderedBucket.isName(ByteBuffer(string: $0)) } ?? false
-        guard let document = document ?? (isOrdered ? object.line : nil) else {
+        guard let document = document ?? (isOrdered || !self.style.indexColumns.isEmpty ? object.line : nil) else {
             let keyPlaces = try columns.map { try $0.place(in: fields) }
             let others = fields.indices.filter { !keyPlaces.contains($0) }.map { fields[$0] }
             return try TableRow(.object([key, ("type", .text("hash")), ("value", .object(others))]))
         }
-        return try TableRow(.object([key, ("value", .text(document)), ("content_type", .text("application/json"))]))
+        var terms = IndexTerms()
+        for column in self.style.indexColumns { try column.addTerms(of: fields, to: &terms) }
+        self.unseenColumns.removeAll { $0.isIn(fields) }
+        let metadata = terms.fields.map { (String(buffer: $0.name), JSONText.text(String(buffer: $0.value))) }
+        return try TableRow(
+            .object([
+                key, ("value", .text(document)), ("content_type", .text("application/json")),
+                ("metadata", .object(metadata)),
+            ]))
     }
 }

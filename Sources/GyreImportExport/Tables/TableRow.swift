@@ -175,6 +175,9 @@ extension TableRow {
         guard !Collection.Kind.allCases.contains(where: { $0.metadata.contentType == type }),
             !(userFields ?? []).contains(where: { $0.name.readableBytesView.first == 0 })
         else { throw TableError("this content_type or metadata is reserved for Gyre") }
+        if metadata.hasTerms {
+            do { _ = try IndexTerms(checking: metadata) } catch { throw TableError(error.description) }
+        }
         return metadata
     }
 }

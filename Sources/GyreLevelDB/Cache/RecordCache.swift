@@ -67,9 +67,11 @@ final class RecordCache: Sendable {
         }
 
         mutating func outcome(_ name: ObjectName, _ depth: ReadDepth) -> CachedRead? {
-            var outcome = self.outcomeFromRecord(name, depth)
-            if outcome == nil, self.absent.contains(name) { outcome = .absent }
-            if outcome != nil { self.figures.hits &+= 1 }
+            guard let outcome = self.outcomeFromRecord(name, depth) ?? (self.absent.contains(name) ? .absent : nil)
+            else {
+                return nil
+            }
+            self.figures.hits &+= 1
             return outcome
         }
 

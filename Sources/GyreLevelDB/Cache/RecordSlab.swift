@@ -33,7 +33,7 @@ struct RecordSlab: ~Copyable {
         static let expires: UInt8 = 2
         /// The entry has been read since it last moved to the front.
         static let wanted: UInt8 = 4
-        static let mayHaveFieldsEnd: UInt8 = 8
+        static let mayHaveIndexedMetadata: UInt8 = 8
     }
 
     /// Entries above this size are not cached, because each would evict about a hundred typical entries.
@@ -110,7 +110,8 @@ struct RecordSlab: ~Copyable {
         if !isCommitted, body.capacity <= Self.lentBytesMax { self.lent = body }
         return ObjectRecord(
             body: body, digest: RecordDigest(rawValue: head.digest), versionCount: Int(head.versionCount),
-            hasExpiry: head.flags & Head.expires != 0, mayHaveFieldsEnd: head.flags & Head.mayHaveFieldsEnd != 0)
+            hasExpiry: head.flags & Head.expires != 0,
+            mayHaveIndexedMetadata: head.flags & Head.mayHaveIndexedMetadata != 0)
     }
 
     private func body(_ offset: Int) -> UnsafeRawBufferPointer {
@@ -154,7 +155,7 @@ struct RecordSlab: ~Copyable {
             commit: isCommitted ? self.commit &- 1 : self.commit, keyBytes: UInt16(clamping: key.readableBytes),
             bucketBytes: UInt8(clamping: bucket.readableBytes),
             flags: Head.live | (record.hasExpiry ? Head.expires : 0)
-                | (record.mayHaveFieldsEnd ? Head.mayHaveFieldsEnd : 0))
+                | (record.mayHaveIndexedMetadata ? Head.mayHaveIndexedMetadata : 0))
         if let place = self.place(of: name) {
             let offset = self.offset(self.table[place])
             let old = self.entry(offset)

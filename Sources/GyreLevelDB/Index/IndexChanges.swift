@@ -2,37 +2,45 @@ import GyreBase
 import GyreStorage
 import NIOCore
 
+extension StoredRecord {
+    /// See `ObjectRecord.mayHaveIndexedMetadata`.
+    @inline(__always)
+    var mayHaveIndexedMetadata: Bool {
+        if case .present(let record) = self { record.mayHaveIndexedMetadata } else { false }
+    }
+}
+
 /// Maintains the sorted indexes. Each entry changes in the same write as its record.
 extension CommitWriter {
-    /// Updates the entry of an object in an ordered bucket. A nil `record` means that the object is removed.
+    /// Updates the entries of an object. A nil `record` means that the object is removed.
     mutating func index(_ name: ObjectName, replacing stored: StoredRecord, with record: ObjectRecord?) {
-        let old = SortedIndex.entry(of: name, stored)
-        let new = record.flatMap { SortedIndex.entry(of: name, Footprint($0)) }
-        // The entry of a corrupt record is unknown, so it is always written.
-        if case .corrupt = stored {} else if old == new { return }
-        if let old {
-            let key = Self.storageKey(of: old, name)
+        var isIndexed = record.map { SortedIndex.concerns(name, $0) } ?? name.isOrdered
+        if !isIndexed, case .present(let old) = stored { isIndexed = SortedIndex.concerns(name, old) }
+        if isIndexed { self.replaceEntries(of: name, stored, with: record.map(StoredRecord.present) ?? .absent) }
+    }
+
+    /// Writes the entries of an object, whether or not the index has them.
+    mutating func put(_ entries: Set<SortedIndex.Entry>, of name: ObjectName) {
+        for entry in entries {
+            var bytes = Self.storageKey(of: entry, name)
+            bytes.writeInteger(entry.entry.sizeClass)
+            self.batch.put(bytes, keyBytes: bytes.readableBytes - 1)
+        }
+    }
+
+    private mutating func replaceEntries(of name: ObjectName, _ stored: StoredRecord, with next: StoredRecord) {
+        let old = SortedIndex.entries(of: name, stored)
+        let new = SortedIndex.entries(of: name, next)
+        for entry in old.subtracting(new) {
+            let key = Self.storageKey(of: entry, name)
             self.batch.garbageBytes += key.readableBytes + 1
-            if new == nil { self.batch.delete(key) }
+            self.batch.delete(key)
         }
-        if let new { self.put(new, of: name) }
+        // The entries of a corrupt record are unknown, so all new ones are written. Its other entries stay as surplus.
+        if case .corrupt = stored { self.put(new, of: name) } else { self.put(new.subtracting(old), of: name) }
     }
 
-    /// Writes the entries of listed objects again, because a salvage may have removed them.
-    mutating func restoreEntries(of objects: [ListedObject]) {
-        for object in objects where object.name.isOrdered && object.isLive {
-            let entry = SortedIndex.entry(of: object.name, object.footprint)
-            if let entry = entry ?? SortedIndex.entry(of: object.name, .corrupt) { self.put(entry, of: object.name) }
-        }
-    }
-
-    private mutating func put(_ entry: IndexEntry, of name: ObjectName) {
-        var bytes = Self.storageKey(of: entry, name)
-        bytes.writeInteger(entry.sizeClass)
-        self.batch.put(bytes, keyBytes: bytes.readableBytes - 1)
-    }
-
-    private static func storageKey(of entry: IndexEntry, _ name: ObjectName) -> ByteBuffer {
-        SortedIndex.key(of: entry.position, in: name.bucket, index: IndexRange.keyIndex)
+    private static func storageKey(of entry: SortedIndex.Entry, _ name: ObjectName) -> ByteBuffer {
+        SortedIndex.key(of: entry.entry.position, in: name.bucket, index: entry.index)
     }
 }

@@ -200,7 +200,13 @@ extension CommitWriter {
         var limits = ListingLimits(runBytesMax: self.shortBytesMax)
         if case .listing(let verified)? = self.longWrite { limits.verified = verified }
         var ending: [ExpiryIndex.Entry] = []
+        // After a salvage, the entries of the sorted indexes are written again.
+        let restoresEntries = self.recount != nil
+        var sorted: [(name: ObjectName, entries: Set<SortedIndex.Entry>)] = []
         let outcome = try self.engine.list(range, within: limits) { name, record in
+            if restoresEntries, SortedIndex.concerns(name, record) {
+                sorted.append((name, SortedIndex.entries(of: name, .present(record))))
+            }
             if Siblings.hideNumbers(record.body) {
                 ending.append(ExpiryIndex.Entry(name: name, ending: .deleted, digest: record.digest))
             }
@@ -211,7 +217,10 @@ extension CommitWriter {
         guard let outcome else { return self.postpone() }
         guard case .listed(let page) = outcome else { return outcome }
         self.recount?.onListed(range, page)
-        if self.recount != nil { self.restoreEntries(of: page.entries) }
+        for object in page.entries where restoresEntries && object.digest == nil {
+            sorted.append((object.name, SortedIndex.entries(of: object.name, .corrupt)))
+        }
+        for (name, entries) in sorted { self.put(entries, of: name) }
         for entry in ending {
             guard let digest = entry.digest, try !self.endings.has(entry, in: self.engine) else { continue }
             self.endings.put(entry.name, entry.ending, digest, in: &self.batch)

@@ -82,8 +82,10 @@ extension CommitWriter {
             if ExpiryIndex.concerns(current, record) {
                 self.endings.replace(place.name, current, with: record, in: &self.batch)
             }
-            self.endings.replaceFields(place.name, current, with: record, in: &self.batch)
-            if place.name.isOrdered { self.index(place.name, replacing: current, with: record) }
+            if record.mayHaveIndexedMetadata || current.mayHaveIndexedMetadata || place.name.isOrdered {
+                self.endings.replaceFields(place.name, current, with: record, in: &self.batch)
+                self.index(place.name, replacing: current, with: record)
+            }
             self.recount?.onChange(of: place.name, current, to: record)
         }
         try self.release(place, current)
@@ -187,7 +189,7 @@ extension CommitWriter {
         try self.release(place, current)
         self.endings.replace(name, current, with: nil, in: &self.batch)
         self.endings.replaceFields(name, current, with: nil, in: &self.batch)
-        if name.isOrdered { self.index(name, replacing: current, with: nil) }
+        self.index(name, replacing: current, with: nil)
         self.recount?.onChange(of: name, current, to: nil)
         self.treeLog?.noteRemoval(of: name, current)
         place.setKey(&self.keyScratch)

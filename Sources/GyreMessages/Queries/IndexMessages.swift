@@ -18,14 +18,13 @@ public struct IndexQuestion: Hashable, Sendable {
 /// An owner's answer to an `IndexQuestion`.
 public struct IndexAnswer: Hashable, Sendable {
     /// The answer of an owner that cannot take part.
-    public static let refused = IndexAnswer(page: IndexPage(entries: [], isCutOff: false), complete: [])
+    public static let refused = IndexAnswer(page: IndexPage(entries: [], isCutOff: false), complete: PartitionSet())
 
     public var page: IndexPage
-    /// For each partition of the question's tokens, in order, whether the page has all entries of that partition.
-    /// Missing elements count as false.
-    public var complete: [Bool]
+    /// Among the partitions of the question's tokens, those of which the page has all entries.
+    public var complete: PartitionSet
 
-    public init(page: IndexPage, complete: [Bool]) {
+    public init(page: IndexPage, complete: PartitionSet) {
         self.page = page
         self.complete = complete
     }

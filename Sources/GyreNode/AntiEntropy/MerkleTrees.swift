@@ -34,6 +34,8 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
     private var lacksEndings = false
     /// Whether the sorted indexes have the entries of all records. After a salvage, only a whole scrub ensures that.
     private(set) var hasAllIndexEntries = true
+    /// Whether this run of the node has finished such a scrub.
+    private(set) var hasRestoredIndexEntries = false
     /// When the scrub's position is next stored.
     private var storeScrubAt = Instant.start
     /// The factor by which the next scan exceeds the usual limits.
@@ -258,6 +260,7 @@ final class MerkleTrees<Host: TreeHost & ~Copyable> {
         if self.lacksEndings, self.scrubbed == LeafID(partition: 0, leaf: 0) {
             self.lacksEndings = false
             self.hasAllIndexEntries = true
+            self.hasRestoredIndexEntries = true
             host.store(ByteBuffer(), as: .endings)
         }
         guard !self.lacksEndings, host.now.instant >= self.storeScrubAt else { return }

@@ -24,7 +24,7 @@ extension Node {
     /// not wait. Also tells `node` the ballot that new proposals must exceed.
     mutating func fillingGate(for node: NodeID, about tokens: ClosedRange<Token>) -> FillingGate? {
         guard
-            self.otherRing != nil || self.membership.record(of: node) == nil || self.isPeerRebuilding(node)
+            self.hasOtherRing || self.membership.record(of: node) == nil || self.isPeerRebuilding(node)
         else { return nil }
         // Send the ballot floor, because `node` has not seen the ballots of the tombstones that were removed here.
         if self.ballots.counter.floor > .zero { self.send(node, .lock(.floor(self.ballots.counter.floor.number))) }

@@ -36,7 +36,7 @@ extension Node {
     mutating func planFloorComparisons() {
         guard var floor = self.ballots.openFloor, floor.plan?.generation != self.ringChange.generation else { return }
         self.repairs.abandonPlans { $0.closesFloor }
-        guard self.otherRing == nil else { return }
+        guard !self.hasOtherRing else { return }
         var waiting: [Int: [NodeID]] = [:]
         for partition in 0..<self.options.partitionCount where floor.isOpen(in: partition) {
             let owners = self.ring.owners(of: PartitionID(index: partition))

@@ -15,7 +15,7 @@ extension Node {
     /// proves that the `SET` had no effect.
     func hasShortPath(_ name: ObjectName, needed: Needed) -> Bool {
         let owners = self.ring.owners(of: self.ring.partition(of: name.token))
-        return self.otherRing == nil && owners.count <= 3 && needed.most == owners.count / 2 + 1
+        return !self.hasOtherRing && owners.count <= 3 && needed.most == owners.count / 2 + 1
             && !self.ballots.failedSets.isFull
             && owners.allSatisfy {
                 self.isReachable($0) && (self.peers.quiet.isEmpty || !self.peers.quiet.contains($0))

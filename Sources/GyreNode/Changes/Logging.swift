@@ -74,7 +74,7 @@ extension Node {
     mutating func continueLog() {
         self.turnLog()
         if self.watchedFor == .zero, self.regions.kept?.watchedFor == 0 { self.changeLog.endWatch() }
-        if self.isOut, self.otherRing == nil, !self.mayAppendToChangeLog { self.changeLog.finish(at: self.now.instant) }
+        if self.isOut, !self.hasOtherRing, !self.mayAppendToChangeLog { self.changeLog.finish(at: self.now.instant) }
         guard !self.draining,
             let position = self.changeLog.beginTrim(
                 needed: self.firstNeededLogPosition, bytesMax: self.options.regions.logBytesMax,

@@ -39,7 +39,7 @@ enum DiskWork {
     /// Reading a page of objects for the coordinator of a listing. The listing continues at `rest` after this read.
     case list(from: NodeID, tag: UInt64, ListQuestion, countMax: Int, rest: ListPosition?)
     /// Reading index entries for the coordinator of a query.
-    indirect case index(IndexScan, completeBefore: [Bool])
+    indirect case index(IndexScan, completeBefore: PartitionSet)
     case hint(HintWork)
     case fallback(FallbackWork)
     case exchange(ExchangeWork)

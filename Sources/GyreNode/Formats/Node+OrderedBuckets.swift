@@ -1,6 +1,7 @@
 import GyreBase
 import GyreMembership
 import GyreMessages
+import NIOCore
 
 /// When ordered buckets may be used. Earlier releases place their keys differently, so every member must run this one,
 /// and must have delivered the keys that it has converted (docs/internals/queries.md#earlier-buckets-with-such-a-name).
@@ -18,6 +19,15 @@ extension Node {
         }
         self.hasUsedOrderedBuckets = true
         return nil
+    }
+
+    /// Why secondary indexes are refused; nil if they are not. Earlier releases would store terms without their entries.
+    func refusalOfTerms(in bucket: ByteBuffer) -> Failure? {
+        if BucketName.isRedisDatabase(bucket) { return .termsInDatabase }
+        guard !self.hasAdoptedCurrent else { return nil }
+        return .badRequest(
+            "secondary indexes can be used only after all nodes have been upgraded to \(FormatVersion.currentRelease), "
+                + "and hold-format is off")
     }
 
     /// Whether a node of the previous release asks to lock keys that this node must not store yet.

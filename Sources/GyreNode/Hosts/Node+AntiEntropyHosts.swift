@@ -74,6 +74,11 @@ extension Node {
         self.repairs.mustRebuild && self.repairs.isRebuilding(self.trees.shape.partition(of: token))
     }
 
+    /// Whether `isRebuilding` or `isIncomplete` can be true for any token.
+    var mayBeRebuilding: Bool {
+        self.repairs.mustRebuild || self.gaps.hasGaps || self.ringChange.unusableReplicas != nil
+    }
+
     /// Whether the local replica of a partition may lack acknowledged writes anywhere.
     func isIncomplete(_ partition: Int) -> Bool {
         self.repairs.isRebuilding(partition) || self.gaps.hasGap(in: partition)

@@ -21,7 +21,7 @@ extension Node {
     /// Admits a page of a query, or refuses it with a reason.
     mutating func startQuery(_ request: QueryRequest, _ target: ReplyTarget, timeout: TimeSpan) {
         if self.isNoMember { return self.answer(target, .failed(.notMember)) }
-        if let failure = request.objection ?? self.refusalOfOrderedBuckets() {
+        if let failure = request.objection ?? self.refusal(of: request.range) {
             return self.answer(target, .failed(failure))
         }
         guard let needed = self.needed(by: .query(request))?.all.most else {
@@ -34,6 +34,11 @@ extension Node {
         let operation = QueryOperation(
             request, for: target, needed: needed, from: self.now.instant, until: self.deadline(after: timeout))
         self.queries.start(operation, &self)
+    }
+
+    private mutating func refusal(of range: IndexRange) -> Failure? {
+        if range.termIndex != nil, let failure = self.refusalOfTerms(in: range.bucket) { return failure }
+        return OrderedBucket.isName(range.bucket) ? self.refusalOfOrderedBuckets() : nil
     }
 
     mutating func resumeQueries() {

@@ -46,7 +46,7 @@ extension Node {
         let name = self.locks[index].name
         let until = self.locks[index].deadline.advanced(by: self.options.lockFarewell)
         guard self.locks[index].owners.count == 2, let localIndex = self.locks[index].owners.firstIndex(of: self.me),
-            self.locks[index].allowsFastPath, self.otherRing == nil,
+            self.locks[index].allowsFastPath, !self.hasOtherRing,
             self.locks.grants.take(LockGrantTable.LockGrant(holder: self.me, tag: tag, until: until), for: name)
         else { return false }
         self.locks[index].path = .quick
@@ -83,7 +83,7 @@ extension Node {
     /// One owner may be read before another has granted the lock. That is safe, because its promise rejects any write
     /// with a lower ballot in between. No owner queues the request, so their order cannot cause a deadlock.
     mutating func lockInParallel(_ index: Int) -> Bool {
-        guard self.locks[index].strict != nil, self.locks[index].allowsFastPath, self.otherRing == nil,
+        guard self.locks[index].strict != nil, self.locks[index].allowsFastPath, !self.hasOtherRing,
             !self.locks[index].owners.contains(self.me)
         else { return false }
         self.locks[index].path = .parallel

@@ -5,11 +5,21 @@ import NIOCore
 
 /// Collects the owners' answers to one `IndexQuestion`, and unites them.
 struct IndexRound {
-    /// The answers that count for one partition.
+    /// Counts the answers for each partition, up to R.
     private struct Coverage {
-        var answers = 0
-        /// Whether one of them is from an owner that is not catching up.
-        var hasCurrent = false
+        /// The element at index `n` has the partitions with more than `n` answers.
+        private var levels: [PartitionSet]
+
+        init(needed: Int) { self.levels = Array(repeating: PartitionSet(), count: needed) }
+
+        mutating func add(_ partitions: PartitionSet) {
+            for level in self.levels.indices.reversed() {
+                self.levels[level].formUnion(level == 0 ? partitions : self.levels[level - 1].intersection(partitions))
+            }
+        }
+
+        /// The smallest number of answers among `count` partitions.
+        func least(among count: Int) -> Int { self.levels.count { $0.count == count } }
     }
 
     let question: IndexQuestion
@@ -19,8 +29,12 @@ struct IndexRound {
     private(set) var awaited: [NodeID] = []
     private let ring: Ring
     private let needed: Int
-    private let firstPartition: Int
-    private var coverage: [Coverage]
+    private let partitions: ClosedRange<Int>
+    private var coverage: Coverage
+    /// The partitions that have an answer from an owner that is not catching up.
+    private var current = PartitionSet()
+    /// Whether an owner is unreachable, or has not answered for all its partitions.
+    private var lacksAnswers = false
     private var pages: [IndexPage] = []
 
     /// Awaits all reachable owners of the partitions that the question concerns.
@@ -30,47 +44,47 @@ struct IndexRound {
         self.generation = generation
         self.ring = ring
         self.needed = needed
-        self.firstPartition = partitions.lowerBound
-        self.coverage = Array(repeating: Coverage(), count: partitions.count)
+        self.partitions = partitions
+        self.coverage = Coverage(needed: needed)
         let owners =
             partitions.count > ring.members.count
             ? ring.members.map(\.node) : partitions.flatMap { ring.owners(of: PartitionID(index: $0)) }
         for owner in owners where !self.awaited.contains(owner) && isReachable(owner) { self.awaited.append(owner) }
+        self.lacksAnswers = needed > ring.ownersPerPartition || !owners.allSatisfy(isReachable)
     }
 
     /// Takes the answer of an awaited node. It counts for the partitions that the node owns and has complete.
     mutating func take(_ answer: IndexAnswer, from node: NodeID, isCurrent: Bool) {
         self.awaited.removeAll { $0 == node }
-        var counts = false
-        for place in self.coverage.indices.prefix(answer.complete.count)
-        where answer.complete[place] && self.owners(at: place).slot(of: node) != nil {
-            self.coverage[place].answers += 1
-            if isCurrent { self.coverage[place].hasCurrent = true }
-            counts = true
-        }
-        if counts { self.pages.append(answer.page) }
+        let owned = self.partitions(of: node)
+        let counted = owned.intersection(answer.complete)
+        if counted.count < owned.count { self.lacksAnswers = true }
+        guard !counted.isEmpty else { return }
+        self.coverage.add(counted)
+        if isCurrent { self.current.formUnion(counted) }
+        self.pages.append(answer.page)
     }
 
     /// Whether every partition has R answers. As in a get, one of them must be from an owner that is not catching up,
     /// if such an owner may still answer.
     func isComplete(isCurrent: (NodeID) -> Bool) -> Bool {
-        self.coverage.indices.allSatisfy { place in
-            self.coverage[place].answers >= self.needed
-                && (self.coverage[place].hasCurrent
-                    || !self.owners(at: place).contains { self.awaited.contains($0) && isCurrent($0) })
-        }
+        self.coverage.least(among: self.partitions.count) == self.needed
+            && self.awaited.allSatisfy { !isCurrent($0) || self.partitions(of: $0).isSubset(of: self.current) }
     }
 
     /// The failure of a round that cannot become complete, even if all awaited nodes answer; otherwise nil.
     var failure: Failure? {
-        let possible = self.coverage.indices.lazy.map { place in
-            self.coverage[place].answers + self.owners(at: place).count(where: self.awaited.contains)
-        }
-        return possible.min().flatMap { $0 < self.needed ? self.unavailable(got: $0) : nil }
+        guard self.lacksAnswers else { return nil }
+        var possible = self.coverage
+        for node in self.awaited { possible.add(self.partitions(of: node)) }
+        let least = possible.least(among: self.partitions.count)
+        return least < self.needed ? self.unavailable(got: least) : nil
     }
 
     /// The failure of a round that ends now.
-    var lateFailure: Failure { self.unavailable(got: min(self.coverage.map(\.answers).min() ?? 0, self.needed - 1)) }
+    var lateFailure: Failure {
+        self.unavailable(got: min(self.coverage.least(among: self.partitions.count), self.needed - 1))
+    }
 
     /// The entries of all answers, up to the earliest position at which one of them was cut off. An entry that only one
     /// owner has may belong to an acknowledged write, and a cut-off answer says nothing about later positions.
@@ -101,9 +115,7 @@ struct IndexRound {
         return united + first + second
     }
 
-    private func owners(at place: Int) -> ArraySlice<NodeID> {
-        self.ring.owners(of: PartitionID(index: self.firstPartition + place))
-    }
+    private func partitions(of node: NodeID) -> PartitionSet { self.ring.partitions(of: node, among: self.partitions) }
 
     private func unavailable(got: Int) -> Failure { .unavailable(needed: UInt8(self.needed), got: UInt8(got)) }
 }

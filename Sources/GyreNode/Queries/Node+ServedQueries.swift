@@ -20,23 +20,34 @@ extension Node {
     /// Scans the index. `isLate` means that a transaction in the range is still open, and may have been acknowledged.
     mutating func begin(_ scan: IndexScan, isLate: Bool) {
         let complete = self.completePartitions(for: scan.question)
-        guard !isLate, complete.contains(true) else { return self.answer(scan, .refused) }
+        guard !isLate, !complete.isEmpty else { return self.answer(scan, .refused) }
         let tag = self.diskTag(.index(scan, completeBefore: complete))
         self.store(.index(tag, scan.question.range, countMax: scan.question.countMax))
     }
 
-    mutating func onScanned(_ scan: IndexScan, completeBefore: [Bool], _ outcome: StorageOutcome) {
+    mutating func onScanned(_ scan: IndexScan, completeBefore: PartitionSet, _ outcome: StorageOutcome) {
         guard case .indexed(let page) = outcome else { return self.answer(scan, .refused) }
-        let complete = zip(completeBefore, self.completePartitions(for: scan.question)).map { $0 && $1 }
+        let complete = completeBefore.intersection(self.completePartitions(for: scan.question))
         self.answer(scan, IndexAnswer(page: page, complete: complete))
     }
 
-    /// For each partition of the question, whether this node has an entry for every write that it has acknowledged.
-    private func completePartitions(for question: IndexQuestion) -> [Bool] {
-        guard self.trees.hasAllIndexEntries, !self.ring.members.isEmpty else { return [] }
-        return self.ring.partitions(of: question.tokens).map { partition in
-            let token = self.lastToken(of: partition)
-            return !self.isForeign(token) && !self.isIncomplete(partition) && !self.isRebuilding(token)
+    /// The partitions of the question in which this node has the entries of every write that it has acknowledged.
+    private func completePartitions(for question: IndexQuestion) -> PartitionSet {
+        guard self.trees.hasAllIndexEntries, !self.ring.members.isEmpty else { return PartitionSet() }
+        // The scrub cannot restore the entries for the terms of a corrupt record. Healing the record writes them.
+        if question.range.termIndex != nil, self.trees.hasRestoredIndexEntries, self.gaps.hasCorruptKeys {
+            return PartitionSet()
+        }
+        let partitions = self.ring.partitions(of: question.tokens)
+        var owned = self.ring.partitions(of: self.me, among: partitions)
+        if let other = self.otherRing, !other.members.isEmpty {
+            owned.formUnion(other.partitions(of: self.me, among: partitions))
+        }
+        guard self.mayBeRebuilding else { return owned }
+        return PartitionSet(count: partitions.count) { place in
+            let partition = partitions.lowerBound + place
+            return owned.contains(place) && !self.isIncomplete(partition)
+                && !self.isRebuilding(self.lastToken(of: partition))
         }
     }
 

@@ -164,7 +164,7 @@ final class Queries<Host: QueryHost & ~Copyable> {
             var get = GetRequest(
                 name: read.name, reads: .count(UInt8(operation.needed)), primaryReads: .matching,
                 headOnly: read.isOfHead)
-            if read.isOfHead, operation.request.keysOnly { get.journal = .head }
+            if read.isOfHead, operation.needsOnlyExistence { get.journal = .head }
             return (place: place, request: get)
         }
         host.read(gets, for: tag, timeout: operation.deadline.since(host.now.instant))

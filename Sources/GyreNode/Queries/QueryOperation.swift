@@ -8,7 +8,10 @@ import NIOCore
 final class QueryOperation {
     /// The get of one candidate.
     struct Read {
+        let position: ByteBuffer
         let name: ObjectName
+        /// The term that a sibling must have; empty in a range of keys.
+        let term: ByteBuffer
         /// Whether the get omits values.
         var isOfHead: Bool
         var response: ClientResponse?
@@ -55,6 +58,9 @@ final class QueryOperation {
         self.page = QueryAnswer(rows: [], last: request.after)
     }
 
+    /// Whether a get can omit both values and metadata.
+    var needsOnlyExistence: Bool { self.request.keysOnly && self.request.range.termIndex == nil }
+
     var isExhausted: Bool { self.candidates.isEmpty && !self.hasMoreEntries }
 
     /// Whether the page must end although the range has more entries.
@@ -79,26 +85,30 @@ final class QueryOperation {
         while self.reads.count < countMax, let entry = self.candidates.first {
             let recordBytes = 1 << Int(entry.sizeClass)
             // A small record is read whole even if only its key is wanted, because such a get can join a read round.
-            let isOfHead = self.request.keysOnly && recordBytes > ObjectRecord.largeBytes
+            let isOfHead = self.needsOnlyExistence && recordBytes > ObjectRecord.largeBytes
             let total = bytes + (isOfHead ? ObjectRecord.largeBytes : recordBytes)
             let isFirst = self.reads.isEmpty && self.page.rows.isEmpty
             guard total <= bytesMax || isFirst && mustTakeOne, self.rowBytes + total <= Self.pageBytesMax || isFirst
             else { break }
             self.candidates.removeFirst()
-            guard let name = try? ObjectName(bucket: self.request.range.bucket, key: entry.position) else { continue }
-            self.reads.append(Read(name: name, isOfHead: isOfHead))
+            guard let (term, key) = self.request.range.parts(of: entry.position),
+                let name = try? ObjectName(bucket: self.request.range.bucket, key: key)
+            else { continue }
+            self.reads.append(Read(position: entry.position, name: name, term: term, isOfHead: isOfHead))
             bytes = total
         }
         return bytes
     }
 
-    /// Adds the candidates that exist to the page. Returns the first failure of a get, which fails the page.
+    /// Adds the candidates that exist and have their term to the page. Returns the first failure of a get, which fails the page.
     func takeRows(at now: WallTime) -> Failure? {
         for read in self.reads {
             switch read.response {
             case .found(let record)?:
-                guard let shown = Self.shown(record, isOfHead: read.isOfHead, at: now) else { break }
-                let row = QueryAnswer.Row(key: read.name.key, record: self.request.keysOnly ? ByteBuffer() : shown)
+                guard let shown = Self.shown(record, isOfHead: read.isOfHead, at: now), self.matches(shown, read.term)
+                else { break }
+                let row = QueryAnswer.Row(
+                    key: read.name.key, term: read.term, record: self.request.keysOnly ? ByteBuffer() : shown)
                 self.page.rows.append(row)
                 self.rowBytes += row.key.readableBytes + row.record.readableBytes
             case .notFound?: break
@@ -106,9 +116,16 @@ final class QueryOperation {
             }
         }
         self.examined += self.reads.count
-        self.page.last = self.reads.last?.name.key ?? self.page.last
+        self.page.last = self.reads.last?.position ?? self.page.last
         self.reads.removeAll(keepingCapacity: true)
         return nil
+    }
+
+    /// Whether a sibling that the get has returned has the term. The entry may be that of an expired or replaced one.
+    private func matches(_ record: ByteBuffer, _ term: ByteBuffer) -> Bool {
+        guard let index = self.request.range.termIndex else { return true }
+        let versions = try? Siblings(encoded: record).versions
+        return versions?.contains { IndexTerms($0.metadata).contains(term, in: index) } ?? false
     }
 
     /// The record without the members of a collection; nil for a collection that has none.

@@ -100,7 +100,7 @@ extension Node {
             route.isStrict = self.isStrict(needs.all, in: name.bucket)
             if mayJoinRound, self.joinRound(request, get, route) { return }
             // During a ring change, only a locked read reaches a majority in both rings.
-            if route.isStrict, self.otherRing != nil,
+            if route.isStrict, self.hasOtherRing,
                 self.replicaSet(of: name.token, isSloppy: false, isRead: false).lists != nil
             {
                 return self.getUnderLock(get, target, deadline: deadline)
@@ -231,7 +231,17 @@ extension Node {
         if let failure = self.refusal(ofLarge: put) { return failure }
         if put.metadata.hasTooManyFields { return .tooLarge(.metadataFields, VersionMetadata.fieldsMax) }
         if let failure = Self.refusal(ofJournalEntry: put) { return failure }
+        if put.metadata.hasTerms, let failure = self.refusal(ofTermsIn: put) { return failure }
         return self.writes.silentBytes >= self.options.recordBytesMax ? .overloaded : nil
+    }
+
+    @inline(never)
+    private func refusal(ofTermsIn put: PutRequest) -> Failure? {
+        guard Collection.Kind(put.metadata) == nil, put.metadata.increment == nil, put.metadata.isWholeValue else {
+            return .badRequest("a counter or collection cannot have index terms")
+        }
+        do { _ = try IndexTerms(checking: put.metadata) } catch { return .badRequest(error.description) }
+        return self.refusalOfTerms(in: put.name.bucket)
     }
 
     /// Returns the reason why `put` cannot start or continue a journal, or nil if it can.

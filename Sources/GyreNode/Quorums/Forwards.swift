@@ -329,7 +329,7 @@ extension Node {
         guard let name = operation.request.name,
             operation.deadline.since(self.now.instant) > self.options.tickInterval * 5
         else { return false }
-        let isChanging = self.otherRing != nil || self.ringChange.staged != self.ringChange.state
+        let isChanging = self.hasOtherRing || self.ringChange.staged != self.ringChange.state
         guard
             operation.generation != self.ringChange.generation
                 || isChanging && self.allOwners(of: name.token).contains(operation.to)

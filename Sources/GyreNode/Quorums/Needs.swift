@@ -77,7 +77,7 @@ extension Node {
     var quorums: Quorums { self.ringChange.quorums ?? Quorums(read: self.options.quorum, other: self.options.quorum) }
 
     /// Returns R and PR, or nil if the request specifies a number outside 1 to N.
-    mutating func needed(by get: GetRequest) -> (all: Int, primaries: Int)? {
+    mutating func needed(by get: borrowing GetRequest) -> (all: Int, primaries: Int)? {
         let quorums = self.quorums
         guard get.reads.fits(quorums), get.primaryReads.fits(quorums) else { return nil }
         return self.neededToRead(in: get.name.bucket, get.reads, primaries: get.primaryReads)
@@ -112,12 +112,16 @@ extension Node {
         switch request {
         case .get(let get): self.needed(by: get).map { (Needed($0.all), Needed($0.primaries)) }
         case .write(let write): self.needed(by: write, in: self.quorums)
-        case .query(let query):
-            query.reads.fits(self.quorums)
-                ? self.neededToRead(in: query.range.bucket, query.reads, primaries: .standard).map {
-                    (Needed($0.all), Needed($0.all))
-                } : nil
+        case .query(let query): self.needed(by: query)
         case .list, .admin: (1, 0)
+        }
+    }
+
+    @inline(never)
+    private mutating func needed(by query: QueryRequest) -> (all: Needed, primaries: Needed)? {
+        guard query.reads.fits(self.quorums) else { return nil }
+        return self.neededToRead(in: query.range.bucket, query.reads, primaries: .standard).map {
+            (Needed($0.all), Needed($0.all))
         }
     }
 

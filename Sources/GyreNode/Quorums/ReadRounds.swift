@@ -87,7 +87,7 @@ extension Node {
 
     var mayReadInRounds: Bool {
         mutating get {
-            self.hasAdoptedCurrent && !self.isStalled && self.otherRing == nil
+            self.hasAdoptedCurrent && !self.isStalled && !self.hasOtherRing
                 && !self.isLearningTime(at: self.now.instant)
         }
     }
@@ -198,12 +198,15 @@ extension Node {
         let latency = self.now.instant.since(round.started)
         self.peers.latencies.record(node, latency)
         self.exchanges.noteClientRead(latency: latency)
-        for place in round.entries.indices {
-            let digest = round.entries[place].digest
-            let isConfirmed =
-                place < digests.count && digests[place] == digest && digest != ReadRound.unknownDigest
-                && (!round.isSnapshot || self.digestAtOnce(of: round.entries[place].name) == digest)
-            if !isConfirmed || !self.answerIfCurrent(round.entries[place]) { self.giveUp(round.entries[place]) }
+        // The subscript of an array would copy each entry.
+        round.entries.withUnsafeBufferPointer { entries in
+            for place in entries.indices {
+                let digest = entries[place].digest
+                let isConfirmed =
+                    place < digests.count && digests[place] == digest && digest != ReadRound.unknownDigest
+                    && (!round.isSnapshot || self.digestAtOnce(of: entries[place].name) == digest)
+                if !isConfirmed || !self.answerIfCurrent(entries[place]) { self.giveUp(entries[place]) }
+            }
         }
         self.noteSlow(round)
     }

@@ -136,7 +136,7 @@ extension Node {
         self.clocks.cluster.setVoters(reads.members.map(\.node))
         self.ringChange.generation += 1
         self.ringChange.cleanCount = 0
-        if isNews, self.otherRing != nil { self.visit(state.isCanceling ? .readsReturned : .readsMoved) }
+        if isNews, self.hasOtherRing { self.visit(state.isCanceling ? .readsReturned : .readsMoved) }
         if isNews { self.event(.ring(hash: reads.hash, members: reads.members.count)) }
     }
 

@@ -14,7 +14,7 @@ extension Node {
     /// Whether a transaction on these keys either commits atomically or is refused. If not, the caller must write the
     /// keys one by one.
     public mutating func commitsAtomically(_ names: [ObjectName]) -> Bool {
-        if self.otherRing == nil, self.ring.members.allSatisfy({ self.isReachable($0.node) }) { return true }
+        if !self.hasOtherRing, self.ring.members.allSatisfy({ self.isReachable($0.node) }) { return true }
         if names.contains(where: { self.usesBallots(in: $0.bucket) }) { return true }
         var hasMajorities = true
         for name in names {

@@ -4,9 +4,9 @@ import GyreExecutor
 import GyreMessages
 import NIOCore
 
-/// `GYRE.QUERY`: one page of a range of keys in an ordered bucket.
+/// `GYRE.QUERY`: one page of a range in an ordered bucket or a secondary index.
 enum QueryCommand {
-    private static let options: [Keyword] = ["PREFIX", "FROM", "TO", "REV", "LIMIT", "CURSOR"]
+    private static let options: [Keyword] = ["INDEX", "TERM", "PREFIX", "FROM", "TO", "REV", "LIMIT", "CURSOR"]
 
     static let command: Command = .server("gyre.query", arity: -2, [.readOnly, .queries]) { arguments, client in
         let request = try Self.request(arguments)
@@ -27,9 +27,10 @@ enum QueryCommand {
 
         let limit = try position(of: "LIMIT").map { try arguments.integer($0) }
         do throws(Failure) {
-            var request = try QueryRequest(
-                bucket: arguments[1], prefix: value(of: "PREFIX"), from: value(of: "FROM"), to: value(of: "TO"),
-                isReversed: position(of: "REV") != nil)
+            let bounds = QueryBounds(
+                index: value(of: "INDEX"), term: value(of: "TERM"), prefix: value(of: "PREFIX"),
+                from: value(of: "FROM"), to: value(of: "TO"))
+            var request = try QueryRequest(bucket: arguments[1], bounds, isReversed: position(of: "REV") != nil)
             if let limit { request.limit = Int(clamping: limit) }
             if let cursor = value(of: "CURSOR") { try request.resume(at: String(buffer: cursor)) }
             if let objection = request.objection { throw objection }
@@ -44,8 +45,9 @@ enum QueryCommand {
         for row in page.rows {
             guard let (name, found) = try? row.decoded(in: request.range.bucket) else { return Reply(Failure.corrupt) }
             let siblings = found.versions.map { SiblingCommands.sibling($0, withTTLAt: nil) }
-            rows.append(
-                .array([.bulk(row.key), .null, .text(ContextToken(found.context, of: name).text), .array(siblings)]))
+            let term: Reply = request.range.termIndex == nil ? .null : .bulk(row.term)
+            let context = ContextToken(found.context, of: name).text
+            rows.append(.array([.bulk(row.key), term, .text(context), .array(siblings)]))
         }
         return .array([request.cursor(after: page).map { .text($0) } ?? .null, .array(rows)])
     }

@@ -7,7 +7,7 @@ import NIOCore
 /// The options of `GYRE.GET`, `GYRE.PUT` and `GYRE.DEL`.
 struct SiblingOptions {
     static let ofGet: [Keyword] = ["R", "PR", "WITHPTTL"]
-    static let ofPut: [Keyword] = ["W", "PW", "TTL", "CONTENTTYPE"]
+    static let ofPut: [Keyword] = ["W", "PW", "TTL", "CONTENTTYPE", "INDEX"]
     static let ofDelete: [Keyword] = ["W", "PW"]
 
     /// Only this much of an argument is converted to text. Every valid quorum or duration is shorter.
@@ -21,22 +21,35 @@ struct SiblingOptions {
     private(set) var metadata = VersionMetadata.none
     private(set) var showsTimeToLive = false
 
-    /// Reads the arguments from `start` on. Each of the `allowed` options may occur once.
+    /// Reads the arguments from `start` on. Each of the `allowed` options may occur once, except `INDEX`.
     init(_ arguments: Arguments, from start: Int, allowed: [Keyword]) throws(ReplyError) {
         var unused = allowed
+        var terms = IndexTerms()
         var reader = OptionReader(arguments, from: start)
         while let option = reader.next() {
             guard let position = unused.firstIndex(of: option) else { throw .syntax }
-            unused.remove(at: position)
+            if option != "INDEX" { unused.remove(at: position) }
             switch option {
             case "R", "W": self.replicas = try Self.quorum(arguments, at: try reader.take())
             case "PR", "PW": self.primaries = try Self.quorum(arguments, at: try reader.take())
             case "TTL": self.timeToLiveMilliseconds = try Self.timeToLive(arguments, at: try reader.take())
             case "CONTENTTYPE": self.metadata = try Self.metadata(contentType: arguments[try reader.take()])
             case "WITHPTTL": self.showsTimeToLive = true
+            case "INDEX": try Self.addTerm(arguments, at: try reader.take(2), to: &terms)
             default: throw .syntax
             }
         }
+        guard !terms.isEmpty else { return }
+        guard let metadata = try? VersionMetadata(contentType: self.metadata.contentType, fields: terms.fields) else {
+            throw ReplyError("ERR the index terms exceed a size limit")
+        }
+        self.metadata = metadata
+    }
+
+    private static func addTerm(_ arguments: Arguments, at index: Int, to terms: inout IndexTerms) throws(ReplyError) {
+        do throws(IndexError) {
+            try terms.add(arguments[index + 1], to: IndexName(arguments[index].readableBytesView))
+        } catch { throw ReplyError("ERR \(error)") }
     }
 
     /// R or W as a number, or nil if it is a named quorum that cannot be below a majority in a strict bucket.

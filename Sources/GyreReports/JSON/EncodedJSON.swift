@@ -44,6 +44,14 @@ package struct EncodedJSON: Sendable {
         text.withUTF8 { self.open.append(contentsOf: $0) }
     }
 
+    /// Like `append(raw:)`, but creates no `String`.
+    package mutating func append(literal text: StaticString) {
+        self.open.append(contentsOf: UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+    }
+
+    /// Appends a part of a string, escaped but without quotes. The bytes must be valid UTF-8.
+    package mutating func append(escaping bytes: UnsafeBufferPointer<UInt8>) { Self.escape(bytes, into: &self.open) }
+
     /// Appends a part of a string, escaped but without quotes.
     package mutating func append(escaping text: String) { Self.escape(text, 0..<text.utf8.count, into: &self.open) }
 
@@ -52,23 +60,23 @@ package struct EncodedJSON: Sendable {
     /// Appends a value.
     package mutating func append(_ json: JSONText) {
         switch json {
-        case .null: self.append(raw: "null")
+        case .null: self.append(literal: "null")
         case .bool(let value): self.append(raw: value ? "true" : "false")
         case .integer(let value): self.append(raw: String(value))
         case .unsigned(let value): self.append(raw: String(value))
         case .number(let value): self.append(raw: value.isFinite ? "\(value)" : "null")
         case .text(let value): self.append(text: value)
         case .list(let values):
-            self.append(raw: "[")
+            self.append(literal: "[")
             for (index, value) in values.enumerated() {
-                if index > 0 { self.append(raw: ",") }
+                if index > 0 { self.append(literal: ",") }
                 self.append(value)
             }
-            self.append(raw: "]")
+            self.append(literal: "]")
         case .object(let fields):
-            self.append(raw: "{")
+            self.append(literal: "{")
             self.append(fields: fields)
-            self.append(raw: "}")
+            self.append(literal: "}")
         case .encoded(let other):
             if !other.closed.isEmpty { self.closeChunk() }
             self.closed += other.closed
@@ -81,16 +89,16 @@ package struct EncodedJSON: Sendable {
     /// Appends the fields of an object, without the braces.
     package mutating func append(fields: [(String, JSONText)]) {
         for (index, field) in fields.enumerated() {
-            if index > 0 { self.append(raw: ",") }
+            if index > 0 { self.append(literal: ",") }
             self.append(text: field.0)
-            self.append(raw: ":")
+            self.append(literal: ":")
             self.append(field.1)
         }
     }
 
     private mutating func append(text: String) {
         let count = text.utf8.count
-        self.append(raw: "\"")
+        self.append(literal: "\"")
         if count < Self.longTextBytes {
             Self.escape(text, 0..<count, into: &self.open)
         } else {
@@ -100,7 +108,7 @@ package struct EncodedJSON: Sendable {
             }
             self.closedBytes += count
         }
-        self.append(raw: "\"")
+        self.append(literal: "\"")
     }
 
     private mutating func closeChunk() {
@@ -113,17 +121,19 @@ package struct EncodedJSON: Sendable {
 
     private static func escape(_ text: String, _ range: Range<Int>, into out: inout [UInt8]) {
         var text = text
-        text.withUTF8 { bytes in
-            var start = range.lowerBound
-            for index in range {
-                let byte = bytes[index]
-                guard byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") else { continue }
-                if start < index { out.append(contentsOf: UnsafeBufferPointer(rebasing: bytes[start..<index])) }
-                Self.escape(byte, into: &out)
-                start = index + 1
-            }
-            out.append(contentsOf: UnsafeBufferPointer(rebasing: bytes[start..<range.upperBound]))
+        text.withUTF8 { Self.escape(UnsafeBufferPointer(rebasing: $0[range]), into: &out) }
+    }
+
+    private static func escape(_ bytes: UnsafeBufferPointer<UInt8>, into out: inout [UInt8]) {
+        var start = 0
+        for index in bytes.indices {
+            let byte = bytes[index]
+            guard byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") else { continue }
+            if start < index { out.append(contentsOf: UnsafeBufferPointer(rebasing: bytes[start..<index])) }
+            Self.escape(byte, into: &out)
+            start = index + 1
         }
+        out.append(contentsOf: UnsafeBufferPointer(rebasing: bytes[start...]))
     }
 
     private static func escape(_ byte: UInt8, into out: inout [UInt8]) {

@@ -15,7 +15,8 @@ package struct BatchOperation: Sendable {
             switch self {
             case .get: ["op", "key", "key_base64"]
             case .delete: ["op", "key", "key_base64", "context"]
-            case .put: ["op", "key", "key_base64", "context", "value", "value_base64", "content_type", "ttl"]
+            case .put:
+                ["op", "key", "key_base64", "context", "value", "value_base64", "content_type", "ttl", "indexes"]
             }
         }
     }
@@ -47,13 +48,14 @@ package struct BatchOperation: Sendable {
         }
         guard kind == .put else { return }
         self.value = try fields.bytes("value")
-        if let type = try fields.text("content_type") {
-            // HTTP returns the content type in a header.
-            guard type.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }) else {
-                throw GyreError(.badRequest, "the content type contains a control character")
-            }
-            self.metadata = try GyreClient.metadata(type, [])
+        let type = try fields.text("content_type") ?? ""
+        // HTTP returns the content type in a header.
+        guard type.utf8.allSatisfy({ $0 >= 0x20 && $0 != 0x7F }) else {
+            throw GyreError(.badRequest, "the content type contains a control character")
         }
+        let terms = try fields.terms()
+        guard terms.isEmpty || !BucketName.isRedisDatabase(bucket) else { throw GyreError(.termsInDatabase) }
+        if !type.isEmpty || !terms.isEmpty { self.metadata = try GyreClient.metadata(type, [], terms: terms) }
         if let text = try fields.text("ttl") {
             guard let span = TimeSpan(parsing: text) else {
                 throw GyreError(.badRequest, "invalid ttl '\(text.prefix(40))': expected \(TimeSpan.parsedForms)")
@@ -93,6 +95,12 @@ private struct OperationFields {
         case .text(let text)?: return text
         default: throw GyreError(.badRequest, "the field '\(name)' must be a string")
         }
+    }
+
+    func terms() throws(GyreError) -> IndexTerms {
+        guard let json = self.all.first(where: { $0.0 == "indexes" })?.1 else { return IndexTerms() }
+        if case .null = json { return IndexTerms() }
+        do { return try IndexTerms(json) } catch { throw GyreError(.badRequest, error.description) }
     }
 
     /// The required field `name`, or its Base64 variant.

@@ -64,9 +64,9 @@ package struct ValuesDocument: Sendable {
     package mutating func append(key: ByteBuffer) { Self.append("key", key, to: &self.open) }
 
     package mutating func append(context: VersionVector, of name: ObjectName) {
-        self.append(raw: "\"context\":\"")
+        self.open.append(literal: "\"context\":\"")
         self.append(raw: ContextToken(context, of: name).text)
-        self.append(raw: "\"")
+        self.open.append(literal: "\"")
     }
 
     /// Appends the fields `context` and `siblings`. A collection has its `type` instead of `siblings`.
@@ -75,13 +75,13 @@ package struct ValuesDocument: Sendable {
         if let kind = siblings.collectionKind {
             return self.append(raw: ",\"type\":\"\(StoredCollection.Kind(kind).rawValue)\"")
         }
-        self.append(raw: ",\"siblings\":[")
+        self.open.append(literal: ",\"siblings\":[")
         for (index, version) in siblings.versions.enumerated() {
             self.append(raw: index == 0 ? "{" : ",{")
             self.append(version)
-            self.append(raw: "}")
+            self.open.append(literal: "}")
         }
-        self.append(raw: "]")
+        self.open.append(literal: "]")
         if self.open.storedBytes >= Self.sliceBytes { self.close(before: []) }
     }
 
@@ -91,12 +91,16 @@ package struct ValuesDocument: Sendable {
         for (index, row) in rows.enumerated() {
             self.append(raw: index == 0 ? "{" : ",{")
             self.append(key: row.key)
+            if let index = request.range.termIndex {
+                self.open.append(literal: ",\"term\":")
+                self.open.append(index.json(of: row.term))
+            }
             if !request.keysOnly {
                 let (name, siblings) = try row.decoded(in: request.range.bucket)
-                self.append(raw: ",")
+                self.open.append(literal: ",")
                 self.append(siblings, of: name)
             }
-            self.append(raw: "}")
+            self.open.append(literal: "}")
         }
     }
 
@@ -106,7 +110,7 @@ package struct ValuesDocument: Sendable {
             Self.append(fieldsOf: version, at: self.now, to: &self.open)
             // The value of a collection is an internal encoding.
             guard version.collectionKind == nil else { return }
-            self.append(raw: ",")
+            self.open.append(literal: ",")
             return Self.append("value", version.value, to: &self.open)
         }
         self.piecesBytes += bytes
@@ -115,7 +119,7 @@ package struct ValuesDocument: Sendable {
         let texts = Self.textSlices(of: version.value)
         self.append(raw: texts == nil ? ",\"value_base64\":\"" : ",\"value\":\"")
         self.close(before: texts?.map(Piece.text) ?? Self.binarySlices(of: version.value).map(Piece.binary))
-        self.append(raw: "\"")
+        self.open.append(literal: "\"")
     }
 
     private mutating func close(before next: [Piece]) {
@@ -126,21 +130,36 @@ package struct ValuesDocument: Sendable {
     }
 
     /// Like `JSONText.field`, but without building a tree, because a page has thousands of such fields.
-    private static func append(_ name: String, _ bytes: ByteBuffer, to json: inout EncodedJSON) {
-        let text = bytes.withUnsafeReadableBytes {
-            String(validating: $0.assumingMemoryBound(to: UInt8.self), as: UTF8.self)
+    private static func append(_ name: StaticString, _ value: ByteBuffer, to json: inout EncodedJSON) {
+        json.append(literal: "\"")
+        json.append(literal: name)
+        value.withUnsafeReadableBytes { raw in
+            let bytes = raw.assumingMemoryBound(to: UInt8.self)
+            if (try? UTF8Span(validating: bytes.span)) != nil {
+                json.append(literal: "\":\"")
+                json.append(escaping: bytes)
+            } else {
+                json.append(literal: "_base64\":\"")
+                json.append(raw: base64(raw))
+            }
         }
-        json.append(raw: "\"")
-        json.append(raw: name)
-        json.append(raw: text == nil ? "_base64\":\"" : "\":\"")
-        json.append(escaping: text ?? base64(bytes.readableBytesView))
-        json.append(raw: "\"")
+        json.append(literal: "\"")
     }
 
     private static func append(fieldsOf version: Version, at now: WallTime, to json: inout EncodedJSON) {
+        json.append(literal: "\"vtag\":\"")
+        json.append(raw: version.vtag)
+        json.append(literal: "\",\"modified_ms\":")
+        json.append(raw: String(version.time.wall.milliseconds))
+        json.append(literal: ",\"ttl_ms\":")
+        if let expiry = version.expiry?.milliseconds {
+            json.append(raw: String(expiry - min(expiry, now.milliseconds)))
+        } else {
+            json.append(literal: "null")
+        }
         var encoding = JSONText.null
         var metadata: [JSONText] = []
-        for field in version.metadata.shownFields {
+        for field in version.metadata.shownFields where !field.isOfTerms {
             if field.name == MetadataField.encodingName {
                 encoding = .text(String(buffer: field.value))
             } else {
@@ -148,18 +167,15 @@ package struct ValuesDocument: Sendable {
                 metadata.append(.object([name, JSONText.field("value", bytes: field.value.readableBytesView)]))
             }
         }
-        json.append(raw: "\"vtag\":\"")
-        json.append(raw: version.vtag)
-        json.append(raw: "\",\"modified_ms\":")
-        json.append(.unsigned(version.time.wall.milliseconds))
-        json.append(raw: ",\"ttl_ms\":")
-        json.append(version.expiry.map { .unsigned($0.milliseconds - min($0.milliseconds, now.milliseconds)) } ?? .null)
-        json.append(raw: ",\"content_type\":")
-        json.append(.text(String(buffer: version.metadata.contentType)))
-        json.append(raw: ",\"content_encoding\":")
+        json.append(literal: ",\"content_type\":\"")
+        if !version.metadata.isEmpty { json.append(escaping: String(buffer: version.metadata.contentType)) }
+        json.append(literal: "\",\"content_encoding\":")
         json.append(encoding)
-        json.append(raw: ",\"metadata\":")
+        json.append(literal: ",\"metadata\":")
         json.append(.list(metadata))
+        guard version.metadata.hasTerms else { return }
+        json.append(raw: ",\"indexes\":")
+        json.append(IndexTerms(version.metadata).json)
     }
 
     /// Splits a value between characters. Returns nil if it is not valid UTF-8.
@@ -190,7 +206,7 @@ package struct ValuesDocument: Sendable {
 
 extension Version {
     /// The tag of the version in HTTP, `node-counter`. This is the dot of its put, so it is unique within the key.
-    package var vtag: String { "\(self.dot.node)-\(self.dot.counter)" }
+    package var vtag: String { self.dot.node.description + "-" + String(self.dot.counter) }
 }
 
 extension MetadataField {

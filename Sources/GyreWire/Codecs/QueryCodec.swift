@@ -3,7 +3,7 @@ import GyreMessages
 import NIOCore
 
 /// On the wire: counted bucket (≤ 255), counted index (≤ 64), lower position, optional upper position, flag reversed.
-/// A position is counted (≤ 4,097).
+/// A position is counted (≤ 4,609).
 extension IndexRange {
     fileprivate func encode(into buffer: inout ByteWriter) {
         buffer.writeCounted(self.bucket)
@@ -14,9 +14,12 @@ extension IndexRange {
     }
 
     fileprivate init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        let bucket = try buffer.readCounted(bytesMax: ObjectName.bucketBytesMax)
+        let index = try buffer.readCounted(bytesMax: IndexName.bytesMax)
+        let termIndex = index == Self.keyIndex ? nil : try? IndexName(index.readableBytesView)
+        guard termIndex?.bytes ?? Self.keyIndex == index else { throw .invalid(field: "index name") }
         try self.init(
-            bucket: buffer.readCounted(bytesMax: ObjectName.bucketBytesMax),
-            index: buffer.readCounted(bytesMax: Self.indexBytesMax),
+            bucket: bucket, termIndex: termIndex,
             lower: buffer.readCounted(bytesMax: Self.positionBytesMax), upper: buffer.readIndexPosition(),
             isReversed: buffer.readFlag())
     }
@@ -34,19 +37,20 @@ extension QueryRequest {
 
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         self.init(try IndexRange(decoding: &buffer))
-        self.after = try buffer.readIndexPosition(bytesMax: ObjectName.keyBytesMax)
+        self.after = try buffer.readIndexPosition()
         self.limit = Int(try buffer.readFixed(as: UInt16.self))
         self.keysOnly = try buffer.readFlag()
         self.reads = try QuorumSize(decoding: &buffer)
     }
 }
 
-/// On the wire: list (≤ 1,000) of (counted key, counted record), optional position.
+/// On the wire: list (≤ 1,000) of (counted key, counted term, counted record), optional position.
 extension QueryAnswer {
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         try buffer.writeCount(self.rows.count, countMax: QueryRequest.limitMax)
         for row in self.rows {
             buffer.writeCounted(row.key)
+            buffer.writeCounted(row.term)
             buffer.writeCounted(row.record)
         }
         buffer.writeIndexPosition(self.last)
@@ -56,7 +60,9 @@ extension QueryAnswer {
         var rows: [Row] = []
         for _ in 0..<(try buffer.readCount(countMax: QueryRequest.limitMax, elementBytesMin: 2)) {
             let key = try buffer.readCounted(bytesMax: ObjectName.keyBytesMax)
-            rows.append(Row(key: key, record: try buffer.readCounted(bytesMax: WireLimits.recordFrameBytesMax)))
+            let term = try buffer.readCounted(bytesMax: IndexName.termBytesMax)
+            let record = try buffer.readCounted(bytesMax: WireLimits.recordFrameBytesMax)
+            rows.append(Row(key: key, term: term, record: record))
         }
         self.init(rows: rows, last: try buffer.readIndexPosition())
     }
@@ -77,9 +83,9 @@ extension IndexQuestion {
     }
 }
 
-/// On the wire: list (≤ 1,000) of (position, u8 size class), flag cut off, list of flags for the partitions.
+/// On the wire: list (≤ 1,000) of (position, u8 size class), flag cut off, list of u64 with a bit for each partition.
 extension IndexAnswer {
-    private static let partitionsMax = 1 << 16
+    private static let wordsMax = 1 << 10
 
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         try buffer.writeCount(self.page.entries.count, countMax: IndexPage.entriesMax)
@@ -88,22 +94,22 @@ extension IndexAnswer {
             buffer.writeInteger(entry.sizeClass)
         }
         buffer.writeFlag(self.page.isCutOff)
-        try buffer.writeCount(self.complete.count, countMax: Self.partitionsMax)
-        for isComplete in self.complete { buffer.writeFlag(isComplete) }
+        try buffer.writeCount(self.complete.words.count, countMax: Self.wordsMax)
+        for word in self.complete.words { buffer.writeInteger(word) }
     }
 
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         var entries: [IndexEntry] = []
         for _ in 0..<(try buffer.readCount(countMax: IndexPage.entriesMax, elementBytesMin: 2)) {
-            let position = try buffer.readCounted(bytesMax: ObjectName.keyBytesMax)
+            let position = try buffer.readCounted(bytesMax: IndexRange.positionBytesMax)
             entries.append(IndexEntry(position: position, sizeClass: try buffer.readFixed()))
         }
         let page = IndexPage(entries: entries, isCutOff: try buffer.readFlag())
-        var complete: [Bool] = []
-        for _ in 0..<(try buffer.readCount(countMax: Self.partitionsMax, elementBytesMin: 1)) {
-            complete.append(try buffer.readFlag())
+        var words: [UInt64] = []
+        for _ in 0..<(try buffer.readCount(countMax: Self.wordsMax, elementBytesMin: 8)) {
+            words.append(try buffer.readFixed())
         }
-        self.init(page: page, complete: complete)
+        self.init(page: page, complete: PartitionSet(words: words))
     }
 }
 
@@ -115,9 +121,7 @@ extension ByteWriter {
 }
 
 extension ByteReader {
-    fileprivate mutating func readIndexPosition(
-        bytesMax: Int = IndexRange.positionBytesMax
-    ) throws(DecodeError) -> ByteBuffer? {
-        try self.readFlag() ? try self.readCounted(bytesMax: bytesMax) : nil
+    fileprivate mutating func readIndexPosition() throws(DecodeError) -> ByteBuffer? {
+        try self.readFlag() ? try self.readCounted(bytesMax: IndexRange.positionBytesMax) : nil
     }
 }

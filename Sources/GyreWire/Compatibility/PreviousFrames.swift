@@ -25,12 +25,23 @@ extension FrameEncoder {
         }
     }
 
-    /// Translates the requests that a client has encoded before it learned the node's release.
-    public static func translateForPreviousRelease(_ buffer: inout ByteBuffer) throws(WireError) {
+    /// Translates the requests that a client has encoded before it learned the node's release. Removes and returns those
+    /// that must not be sent to it.
+    public static func translateForPreviousRelease(
+        _ buffer: inout ByteBuffer
+    ) throws(WireError) -> [(tag: UInt64, refusal: Failure)] {
         var decoder = FrameDecoder(handshakeDone: true)
         decoder.append(buffer)
         buffer = ByteBuffer()
-        while let frame = try decoder.next() { try Self.encode(frame, forPreviousRelease: true, into: &buffer) }
+        var refused: [(tag: UInt64, refusal: Failure)] = []
+        while let frame = try decoder.next() {
+            if case .request(let tag, _, let request) = frame, let refusal = request.refusalForPreviousRelease {
+                refused.append((tag, refusal))
+            } else {
+                try Self.encode(frame, forPreviousRelease: true, into: &buffer)
+            }
+        }
+        return refused
     }
 
     private static func append(

@@ -18,7 +18,7 @@ struct BatchCommand: AsyncParsableCommand {
               {"op":"put","key":"b","value":"x","content_type":"text/plain","ttl":"30m"}
               {"op":"delete","key":"c"}
 
-            Use key_base64 and value_base64 for binary data. A put or delete replaces the values that it finds, as \
+            Use key_base64 and value_base64 for binary data, and "indexes":{"year_int":[1815]} for the terms of a put. A put or delete replaces the values that it finds, as \
             'gyre put' does. With the field context, it replaces only the values that this context covers.
 
             The whole file is checked before anything runs. The operations are not atomic, and run concurrently, but \
@@ -99,9 +99,12 @@ struct BatchCommand: AsyncParsableCommand {
             var reader = JSONReader(Array(line), valuesMax: Self.lineValuesMax)
             guard let json = reader.document() else {
                 throw CommandFailure(
-                    .usage, "\(source), line \(index + 1): each line must be one JSON object; nothing was changed")
+                    .inputOutput, "\(source), line \(index + 1): each line must be one JSON object; nothing was changed"
+                )
             }
-            operations.append(try BatchOperation(json, in: bucket, place: "\(source), line \(index + 1)"))
+            do throws(GyreError) {
+                operations.append(try BatchOperation(json, in: bucket, place: "\(source), line \(index + 1)"))
+            } catch { throw CommandFailure(.inputOutput, error.commandText) }
         }
         return operations
     }

@@ -39,6 +39,11 @@ struct PutCommand: AsyncParsableCommand {
         String?
     @Flag(help: "Add the value as a sibling instead of replacing existing values.") var blind = false
     @Option(help: "Content type to store with the value.") var contentType = ""
+    @Option(
+        help: ArgumentHelp(
+            "Term under which 'gyre query --index' finds the value, such as year_int=1815. Repeat it for more terms.",
+            valueName: "name=term"))
+    var index: [String] = []
     @Option(help: "Time to live, such as 30s or 7d.") var ttl: TimeText?
     @Flag(
         help: """
@@ -103,10 +108,12 @@ struct PutCommand: AsyncParsableCommand {
 
     func run() async throws {
         let key = try self.key()
+        let indexes = try self.indexes()
         try await self.cluster.withClient { client in
             var options = PutOptions()
             options.mode = try writeMode(context: self.context, blind: self.blind)
             options.contentType = self.contentType
+            options.indexes = indexes
             options.timeToLive = self.ttl?.duration
             options.ifAbsent = self.ifAbsent
             options.reads = self.quorums.reads
@@ -116,6 +123,18 @@ struct PutCommand: AsyncParsableCommand {
                 try objectName(self.bucket, key), value: try self.bytes(), options: options)
             printWritten(result, self.bucket, key, json: self.cluster.json)
         }
+    }
+
+    private func indexes() throws -> [String: [IndexTerm]] {
+        var indexes: [String: [IndexTerm]] = [:]
+        for argument in self.index {
+            guard let sign = argument.utf8.firstIndex(of: UInt8(ascii: "=")) else {
+                throw ValidationError("--index needs the form NAME=TERM, such as email_bin=ada@example.com")
+            }
+            let term = String(decoding: argument.utf8[sign...].dropFirst(), as: UTF8.self)
+            indexes[String(decoding: argument.utf8[..<sign], as: UTF8.self), default: []].append(.text(term))
+        }
+        return indexes
     }
 
     private func bytes() throws -> ByteBuffer {

@@ -7,15 +7,19 @@ import GyreReports
 import GyreSystem
 import NIOCore
 
-/// Reads a range of keys.
+/// Reads a range of keys or terms.
 struct QueryCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "query",
-        abstract: "Read a range of keys from an ordered bucket.",
+        abstract: "Read a range of keys from an ordered bucket, or find keys by a secondary index.",
         discussion: """
             A bucket is ordered if its name ends in @ordered. Its keys sort by their bytes. The part of a key before \
             its first slash is its group. A range within one group is read from the owners of that group, and any \
             other range from all nodes.
+
+            With --index, the bounds apply to the terms of that index, in any bucket. Such a query involves all nodes. \
+            Its rows sort by term and key, and each begins with its term and a tab. Only --json also shows the \
+            siblings that lack the term.
 
             Each value is printed on one line, after its key and a tab, so a key with siblings has several lines. \
             Control characters are escaped. Use --json to get the exact bytes and the causal contexts.
@@ -26,13 +30,17 @@ struct QueryCommand: AsyncParsableCommand {
             Examples:
               gyre query --bucket readings@ordered --prefix s7/ --from s7/2026-01-05T10
               gyre query --bucket readings@ordered --prefix s7/ --reverse --limit 1
+              gyre query --bucket people --index email_bin --term ada@example.com
             """
     )
 
-    @Option(help: "Bucket to read. Its name must end in @ordered.") var bucket: String
-    @Option(help: "Return only keys that start with this prefix.") var prefix: KeyText?
-    @Option(help: ArgumentHelp("Lowest key to return.", valueName: "key")) var from: KeyText?
-    @Option(help: ArgumentHelp("Highest key to return.", valueName: "key")) var to: KeyText?
+    @Option(help: "Bucket to read. Without --index, its name must end in @ordered.") var bucket = "default"
+    @Option(help: ArgumentHelp("Secondary index to read.", valueName: "name")) var index: String?
+    // `.unconditional` takes the next word as the value even if it begins with a dash, as a negative term does.
+    @Option(parsing: .unconditional, help: "Return only the keys that have this term.") var term: String?
+    @Option(help: "Return only keys or terms that start with this prefix.") var prefix: KeyText?
+    @Option(parsing: .unconditional, help: "Lowest key or term to return.") var from: KeyText?
+    @Option(parsing: .unconditional, help: "Highest key or term to return.") var to: KeyText?
     @Flag(help: "Return the rows in descending order.") var reverse = false
     @Option(help: "Maximum number of rows. Default: all.") var limit: Int?
     @Option(help: "Cursor returned by a previous query.") var cursor: String?
@@ -52,11 +60,13 @@ struct QueryCommand: AsyncParsableCommand {
     func run() async throws {
         var query = Query(
             bucket: self.bucket, reverse: self.reverse, keysOnly: self.keysOnly, reads: self.r?.count ?? .standard)
+        query.index = self.index
+        query.term = self.term.map(IndexTerm.text)
         query.prefix = self.prefix?.bytes
         query.from = self.from?.bytes
         query.to = self.to?.bytes
         try await self.cluster.withClient { client in
-            var cursor = self.cursor
+            var cursor = self.cursor == "" ? nil : self.cursor
             var printed = 0
             var hasBegun = false
             let limit = self.limit ?? .max
@@ -100,7 +110,8 @@ struct QueryCommand: AsyncParsableCommand {
     private static func printLines(_ page: QueryAnswer, of request: QueryRequest) throws(GyreError) {
         var text = ""
         for row in page.rows {
-            let key = KeyText(row.key).word
+            let term = request.range.termIndex == nil ? "" : TerminalText.escaped(String(buffer: row.term)) + "\t"
+            let key = term + KeyText(row.key).word
             guard !request.keysOnly else {
                 text += "\(key)\n"
                 continue
@@ -108,7 +119,12 @@ struct QueryCommand: AsyncParsableCommand {
             let siblings: Siblings
             do { siblings = try row.decoded(in: request.range.bucket).siblings } catch { throw GyreError(error) }
             let versions = siblings.collectionKind == nil ? siblings.versions[...] : siblings.versions.prefix(1)
-            for version in versions { text += "\(key)\t\(Self.line(of: version))\n" }
+            for version in versions {
+                if let index = request.range.termIndex, !IndexTerms(version.metadata).contains(row.term, in: index) {
+                    continue
+                }
+                text += "\(key)\t\(Self.line(of: version))\n"
+            }
         }
         StandardStreams.write(text.utf8)
     }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import GyreBase
+import GyreCausality
 import GyreClient
 import GyreReports
 import GyreSystem
@@ -84,6 +85,11 @@ struct ValuePrinter {
                 "dot \(sibling.dot)  modified \(RFC3339.format(WallTime(milliseconds: sibling.modifiedMilliseconds), precision: .milliseconds))"
             if !sibling.contentType.isEmpty { line += "  content-type \(sibling.contentType)" }
             if let left = self.secondsLeft(sibling) { line += "  ttl \(left)s" }
+            for index in sibling.terms.indexes {
+                for term in index.terms {
+                    line += "  index \(index.name)=\(TerminalText.escaped(String(buffer: term)))"
+                }
+            }
             StandardStreams.writeLine(line)
         }
         StandardStreams.writeLine("context \(result.context)")
@@ -100,7 +106,7 @@ struct ValuePrinter {
                     .text(
                         RFC3339.format(WallTime(milliseconds: sibling.modifiedMilliseconds), precision: .milliseconds))
                 ),
-                ("dot", .text(sibling.dot)),
+                ("dot", .text(sibling.dot)), ("indexes", sibling.terms.json),
                 ("ttl_s", self.secondsLeft(sibling).map(JSONText.unsigned) ?? .null),
             ])
         }

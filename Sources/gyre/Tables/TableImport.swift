@@ -80,7 +80,8 @@ struct TableImport {
         }
         if tally[.conflict] > 0 {
             StandardStreams.writeError(
-                "gyre: some keys already exist in Gyre with a different value; use --overwrite to replace them")
+                "gyre: some keys already exist in Gyre with a different value or other terms; use --overwrite to replace them"
+            )
         }
         try failures.exitIfAny(of: "import")
         if tally[.conflict] > 0 { throw ExitCode.different }

@@ -1,5 +1,8 @@
 import ArgumentParser
+import GyreClient
 import GyreImportExport
+import GyreMessages
+import NIOCore
 
 /// Imports keys from a file or a Redis server into a cluster.
 struct ImportCommand: AsyncParsableCommand {
@@ -29,12 +32,19 @@ struct ImportCommand: AsyncParsableCommand {
     @Option(
         help: """
             Column or JSON field that holds the key, for files that do not use the layout of 'gyre export'. Repeat it \
-            to join several columns with slashes. Append :time to a timestamp, or :int to an integer, to make it sort \
+            to join several columns with slashes. Append :time to a timestamp, :utc to one without a zone, or :int to an integer, to make it sort \
             correctly. Each JSON object is stored unchanged. Each CSV row is stored as a hash, or as a JSON object in \
             an ordered bucket. Use '' for an unnamed first column.
             """
     )
     var keyColumn: [String] = []
+    @Option(
+        help: ArgumentHelp(
+            """
+            Give each row a term in a secondary index, as in year_int=born. Repeat it for several indexes. It needs \
+            --key-column, and stores a CSV row as a JSON object. An empty cell gives no term.
+            """, valueName: "index=column"))
+    var indexColumn: [String] = []
     @Option(help: "Comma-separated names of the columns, for a CSV file without a header.") var columns: String?
     @Flag(help: "Read the text format of PostgreSQL's COPY, with tabs and backslash escapes, instead of CSV.")
     var postgresText = false
@@ -82,6 +92,9 @@ struct ImportCommand: AsyncParsableCommand {
     }
 
     func run() async throws {
+        guard self.indexColumn.isEmpty || !self.keyColumn.isEmpty else {
+            throw ValidationError("--index-column needs --key-column")
+        }
         let implied: TableFormat? = self.postgresText ? .csv : nil
         guard var style = try self.table.style(for: self.uncompressedName, keyColumns: self.keyColumn, implied: implied)
         else {
@@ -98,6 +111,12 @@ struct ImportCommand: AsyncParsableCommand {
         style.encoding = self.encoding ?? .utf8
         style.columns = self.columns?.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
         style.isPostgresText = self.postgresText
+        if !self.indexColumn.isEmpty, BucketName.isRedisDatabase(ByteBuffer(string: style.bucket ?? "")) {
+            throw GyreError(.termsInDatabase)
+        }
+        do { style.indexColumns = try self.indexColumn.map(IndexColumn.init) } catch {
+            throw ValidationError("\(error)")
+        }
         try await self.cluster.withClient { [style] in try await TableImport.run(self, style, $0) }
     }
 }

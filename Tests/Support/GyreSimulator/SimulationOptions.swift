@@ -68,7 +68,7 @@ package enum FaultClass: String, Hashable, Sendable, CaseIterable, Comparable {
 package enum WorkloadKind: String, Hashable, Sendable, CaseIterable {
     /// Puts, gets and deletes with any quorums, and in some runs listings, races, users and Redis commands.
     case mixed
-    /// The same in an ordered bucket, with queries and without upgrades.
+    /// The same with index terms and queries, usually in an ordered bucket, and without upgrades.
     case ordered
     /// Only Redis clients of a strict database, whose history must be linearizable.
     case strict
@@ -160,6 +160,8 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case queriedOneGroup
     /// A query that spans groups was read to its end.
     case queriedAllGroups
+    /// A query of a secondary index was read to its end.
+    case queriedTerms
     /// A bucket clear ran to completion.
     case clearedWhole
     /// One client won a `Race` for a key, and another was told that it had lost.
@@ -381,7 +383,7 @@ package enum CoverageMark: String, Hashable, Sendable, CaseIterable, Comparable 
     case cutRepeated
 
     /// The marks that only runs of the ordered workload can reach.
-    package static let ofQueries: [CoverageMark] = [.queriedOneGroup, .queriedAllGroups]
+    package static let ofQueries: [CoverageMark] = [.queriedOneGroup, .queriedAllGroups, .queriedTerms]
 
     /// The marks that only runs of the backup workload can reach.
     package static let ofBackups: [CoverageMark] = [

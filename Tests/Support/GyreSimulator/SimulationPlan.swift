@@ -95,7 +95,7 @@ struct SimulationPlan: Sendable {
     var replacesConnections = false
     /// Whether clients list the bucket now and then.
     var lists = false
-    /// Whether the bucket is ordered, and clients query it.
+    /// Whether values have index terms, and clients query the bucket.
     var queries = false
     /// Whether clients occasionally clear the bucket. They then send no other deletes.
     var clears = false
@@ -278,10 +278,10 @@ struct SimulationPlan: Sendable {
         self.upgradeInterval = .milliseconds(Int64(options.virtualSeconds) * 1_000 / restarts)
     }
 
-    /// Makes the bucket ordered. Its many keys are written seldom, so that owners often differ in which ones exist.
+    /// Adds queries, usually of an ordered bucket. Its many keys are written seldom, so that owners often differ in which ones exist.
     mutating func drawQueries(for bug: PlantedBug?, _ random: inout SeededRandom) {
         self.queries = true
-        self.bucket += OrderedBucket.suffix
+        if random.chance(3, in: 4) { self.bucket += OrderedBucket.suffix }
         self.keyCount = Int(random.within(16...96))
         // With more than 1,024 partitions, a group spans several.
         if self.nodeCount <= 3, self.spareCount == 0, random.chance(1, in: 16) { self.partitionCount = 2_048 }

@@ -271,12 +271,15 @@ package enum PlantedBug: String, Hashable, Sendable, CaseIterable {
     case ignoreCutOff
     /// A query returns an owner's record without confirming it with a get.
     case trustEntries
+    /// A query does not check that a row still has the term of its entry.
+    case skipTermCheck
     /// The answers of a node count for queries although a salvage has removed index entries.
     case countIncompleteIndex
 
     /// Whether the bug concerns queries, and so requires the ordered workload.
     package var isOfQueries: Bool {
-        [.queryOneOwner, .intersectEntries, .ignoreCutOff, .trustEntries, .countIncompleteIndex].contains(self)
+        [.queryOneOwner, .intersectEntries, .ignoreCutOff, .trustEntries, .skipTermCheck, .countIncompleteIndex]
+            .contains(self)
     }
 
     /// Whether the bug concerns the marks of a ring change, and so requires `MarkWorld`.

@@ -80,6 +80,9 @@ extension SimWorld {
         if self.options.plantedBug == .trustEntries, case .queried(let page) = response {
             return .queried(self.unconfirmed(page))
         }
+        if self.options.plantedBug == .skipTermCheck, case .queried(let page) = response {
+            return .queried(self.withStaleTerms(page))
+        }
         guard self.options.plantedBug == .contextTooWide, case .found(let bytes) = response,
             let siblings = try? Siblings(encoded: bytes), siblings.versions.count > 1,
             let fewer = Siblings(context: siblings.context, versions: Array(siblings.versions.dropLast()))

@@ -16,7 +16,7 @@ extension SimWorld {
         case .intersectEntries:
             // The last entry stays, because a cut-off answer must make progress.
             let last = page.isCutOff ? page.entries.last : nil
-            page.entries.removeAll { $0 != last && !self.isOnAllOwners($0.position) }
+            page.entries.removeAll { $0 != last && !self.isOnAllOwners(range.parts(of: $0.position)?.key) }
         case .ignoreCutOff:
             let ends = self.members.compactMap { self.entries(in: range, countMax: countMax, at: $0.index).last }
             if page.isCutOff, let end = ends.max(by: { range.reaches($0.position, before: $1.position) }),
@@ -36,12 +36,25 @@ extension SimWorld {
                 let owner = self.owners(of: name).last, !self.nodes[owner].disk.siblings(name).versions.isEmpty,
                 let record = self.nodes[owner].disk.storedBody(name)
             else { return row }
-            return QueryAnswer.Row(key: row.key, record: record)
+            return QueryAnswer.Row(key: row.key, term: row.term, record: record)
         }
         return QueryAnswer(rows: rows, last: page.last)
     }
 
-    private func isOnAllOwners(_ key: ByteBuffer) -> Bool {
+    /// Gives each row a term that only a stale owner has, as if the get had not been compared with the entry.
+    func withStaleTerms(_ page: QueryAnswer) -> QueryAnswer {
+        let rows = page.rows.map { row in
+            guard let name = self.workload.names.first(where: { $0.key == row.key }), row.term.readableBytes > 0,
+                let current = try? SimTerms.terms(of: Siblings(encoded: row.record))
+            else { return row }
+            let stored = self.owners(of: name).flatMap { SimTerms.terms(of: self.nodes[$0].disk.siblings(name)) }
+            return QueryAnswer.Row(
+                key: row.key, term: stored.first { !current.contains($0) } ?? row.term, record: row.record)
+        }
+        return QueryAnswer(rows: rows, last: page.last)
+    }
+
+    private func isOnAllOwners(_ key: ByteBuffer?) -> Bool {
         guard let name = self.workload.names.first(where: { $0.key == key }) else { return true }
         return self.owners(of: name).allSatisfy { !self.nodes[$0].disk.siblings(name).versions.isEmpty }
     }

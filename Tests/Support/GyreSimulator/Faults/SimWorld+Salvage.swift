@@ -164,9 +164,14 @@ extension SimWorld {
         }
     }
 
-    /// Whether a record has rotted that no other node has any version of.
+    /// Whether damage has taken a record that no other node has any version of.
     private var hasLostAnOnlyCopy: Bool {
-        self.rotted.contains { key in
+        let isSalvagedAway = self.salvages.losers.keys.contains { name in
+            self.members.allSatisfy { $0.disk.storedBody(name) == nil }
+                && self.members.contains { $0.incarnation?.node.damage.suspectKeys.contains(name) ?? false }
+        }
+        if isSalvagedAway { return true }
+        return self.rotted.contains { key in
             let name = self.workload.names[key]
             return self.members.allSatisfy { $0.index == self.victim || $0.disk.storedBody(name) == nil }
         }

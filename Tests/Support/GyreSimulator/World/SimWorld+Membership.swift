@@ -278,7 +278,9 @@ extension SimWorld {
                 at: index, name: object.name,
                 // Ignore corruption after the comparison. It is not the node's fault, and the other owners have the
                 // record too.
-                receivers: receivers.map { ($0, self.nodes[$0].disk.madeSafe(object.name)) })
+                receivers: receivers.filter { self.salvages.losers[object.name]?.contains($0) != true }.map {
+                    ($0, self.nodes[$0].disk.madeSafe(object.name))
+                })
         }
     }
 }

@@ -136,7 +136,9 @@ struct Workload: Sendable {
             client: client, kind: .put(write: self.writes), key: key,
             request: .put(
                 PutRequest(
-                    id: id, name: self.names[key], seen: seen, value: value, writes: writes,
+                    id: id, name: self.names[key], seen: seen, value: value,
+                    metadata: self.plan.queries ? SimTerms.metadata(key: key, write: self.writes) : .none,
+                    writes: writes,
                     primaryWrites: self.drawPrimaries(client))),
             node: node)
     }
