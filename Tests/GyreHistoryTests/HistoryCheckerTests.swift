@@ -44,6 +44,26 @@ func unknown(_ began: Int64, _ ended: Int64, _ action: HistoryCommand.Action, is
         #expect(self.kinds(writes + pipeline("r", fresh, stale)) == [.violation])
     }
 
+    @Test(arguments: UInt64(0)..<5) func manyConcurrentPipelinesAreDecidedQuickly(seed: UInt64) {
+        var random = SeededRandom(seed: seed)
+        var values: [String: String] = [:]
+        var history: [HistoryOperation] = []
+        var lengths = [Int](repeating: 0, count: 14)
+        for pipeline in lengths.indices.flatMap({ repeatElement($0, count: 6) }).shuffled(using: &random) {
+            let key = lengths[pipeline] % 2 == 0 ? "a" : "b"
+            var operation = completed(0, 9, .get, values[key].map(HistoryResult.string) ?? .null, key: key)
+            if values[key] == nil || random.chance(1, in: 2) {
+                values[key] = "\(history.count)"
+                operation = completed(0, 9, .set("\(history.count)"), .ok, key: key)
+            }
+            operation.place = HistoryOperation.PipelinePlace(pipeline: "p\(pipeline)", index: lengths[pipeline])
+            lengths[pipeline] += 1
+            history.append(operation)
+        }
+        history.sort { ($0.place?.pipeline ?? "") < ($1.place?.pipeline ?? "") }
+        #expect(HistoryChecker(stepsMax: 200_000).check(history).isEmpty)
+    }
+
     @Test func commandsReplyAsInRedis() {
         let conversation: [(action: HistoryCommand.Action, result: HistoryResult?)] = [
             (.get, .null), (.setIfPresent("a"), .null), (.delete, .integer(0)), (.require(nil), .ok),

@@ -49,12 +49,13 @@ struct OrderSearch {
     /// The amount by which an operation with an unknown outcome lowers a prefix's score. A completed operation raises
     /// the score by 1. The value affects only the speed of the search.
     private static let unknownPenalty = 4
-    /// The penalty for a push or pop that contradicts `ObservedLists`. Such a prefix is not discarded, so the verdict
-    /// does not depend on that type, and the search can still reach an incorrect reply and report it.
+    /// The penalty for a step that contradicts `ObservedLists` or `ValueReaders`. Such a prefix is not discarded, so the
+    /// verdict does not depend on those types, and the search can still reach an incorrect reply and report it.
     private static let contradictionPenalty = 16
 
     private let plan: SearchPlan
     private let lists: ObservedLists
+    private let readers: ValueReaders
     private var prefixes: [Prefix] = []
     private var queue = Heap<Extension>()
     /// For each position, the minimal `Prefix.spent` sets with which it was reached.
@@ -68,6 +69,7 @@ struct OrderSearch {
     init(_ group: KeyGroup) {
         self.plan = SearchPlan(group)
         self.lists = ObservedLists(group.operations)
+        self.readers = ValueReaders(self.plan)
         self.visit(Prefix(position: Position(values: self.plan.initialValues)))
     }
 
@@ -128,7 +130,11 @@ struct OrderSearch {
         }
         if !completed.fences.isEmpty { successor.spent.formUnion(completed.fences) }
         successor.score += 1
-        if self.lists.contradictsPush(in: completed.steps, leaving: successor.position.values) {
+        let position = successor.position
+        if self.lists.contradictsPush(in: completed.steps, leaving: position.values)
+            || self.readers.strandsReader(
+                from: prefix.position.values, to: position.values, isOrdered: position.contains)
+        {
             successor.score -= Self.contradictionPenalty
         }
         return successor
