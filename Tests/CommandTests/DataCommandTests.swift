@@ -68,7 +68,7 @@ struct DataCommandTests {
         let get = try await node.gyre(["get", "k", "--json"]).json
         #expect(Set(get.keys) == ["bucket", "key", "context", "siblings"])
         let sibling = try #require((get["siblings"] as? [[String: Any]])?.first)
-        #expect(Set(sibling.keys) == ["value_base64", "content_type", "modified", "dot", "ttl_s"])
+        #expect(Set(sibling.keys) == ["value_base64", "content_type", "modified", "dot", "ttl_s", "indexes"])
         let missing = try await node.gyre(["get", "none", "--json"])
         #expect(missing.code == 1)
         #expect(try missing.json["error"] as? String == "notFound")

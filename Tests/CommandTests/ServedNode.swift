@@ -75,17 +75,21 @@ final class ServedNode: Sendable {
         let deadline = ContinuousClock.now + .seconds(60)
         while true {
             let status = try await self.gyre(["status", "--json"])
-            let rows = (try? status.json)?["nodes"] as? [[String: Any]] ?? []
-            let linked = rows.filter { row in
-                let counters = row["counters"] as? [String: Any]
-                // The number of members that the node cannot reach.
-                let missing = counters?["tombstones_wait_for"] as? Int
-                return missing == 0
+            var linked = 0
+            for address in Self.answering(status) {
+                let own = try await self.gyre(["status", "--json", "--node", address])
+                if Self.answering(own).count == count { linked += 1 }
             }
-            if rows.count == count, linked.count == count { return }
+            if linked == count { return }
             try #require(ContinuousClock.now < deadline, "no links among \(count) nodes in \(status)")
             try await Task.sleep(for: .milliseconds(100))
         }
+    }
+
+    /// The addresses of the members whose reports are in a status.
+    private static func answering(_ status: Command.Outcome) -> [String] {
+        let rows = (try? status.json)?["nodes"] as? [[String: Any]] ?? []
+        return rows.filter { $0["counters"] is [String: Any] }.compactMap { $0["address"] as? String }
     }
 
     /// Runs a command against this node.

@@ -56,7 +56,7 @@ struct SimulateCommandTests {
         arguments: [
             (["--faults", "pause"], "requires --workload strict"),
             (["--workload", "strict", "--regions", "2"], "cannot be used with --regions"),
-            (["--workload", "other"], "must be mixed, strict or backup"),
+            (["--workload", "other"], "must be mixed, ordered, strict or backup"),
             (["--trace-key", "a", "--seeds", "2"], "traces one run"),
             (["--regions", "2", "--nodes", "8"], "between 1 and 7"),
             (["--trial", "messages"], "requires --nodes"),

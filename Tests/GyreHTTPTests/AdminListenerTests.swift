@@ -64,7 +64,7 @@ struct AdminListenerTests {
                     ?? []
             }
             let operations = try #require(seconds.first?["operations"] as? [String: [String: Any]])
-            #expect(Set(operations.keys) == ["put", "get", "delete", "other"])
+            #expect(Set(operations.keys) == ["put", "get", "delete", "query", "other"])
             #expect(try await listener.ask("GET", "/stats?seconds=0").status == 400)
         }
     }

@@ -31,7 +31,7 @@ struct QueryTests {
 
     private static func request(limit: Int = 100, isReversed: Bool = false) throws -> QueryRequest {
         var request = try QueryRequest(
-            bucket: Self.bucket, prefix: ByteBuffer(string: "g/"), from: nil, to: nil, isReversed: isReversed)
+            bucket: Self.bucket, QueryBounds(prefix: ByteBuffer(string: "g/")), isReversed: isReversed)
         request.limit = limit
         return request
     }

@@ -15,12 +15,15 @@ extension Golden {
         next.limit = 1_000
         next.keysOnly = true
         next.reads = .all
-        let rows = [QueryAnswer.Row(key: key, record: ByteBuffer(string: "record"))]
+        let rows = [QueryAnswer.Row(key: key, term: ByteBuffer(string: "t"), record: ByteBuffer(string: "record"))]
         let page = IndexPage(entries: [IndexEntry(position: key, sizeClass: 12)], isCutOff: true)
-        let complete = (0..<11).map { $0 % 3 == 0 }
+        let complete = PartitionSet(count: 70) { $0 % 3 == 0 }
+        let terms = IndexRange(
+            bucket: bucket, termIndex: try? IndexName("n_bin".utf8), lower: key, upper: nil, isReversed: false)
         return [
             ("query", .request(tag: 1, timeoutMilliseconds: 1_000, .query(QueryRequest(whole)))),
             ("query-next", .request(tag: 1, timeoutMilliseconds: 1_000, .query(next))),
+            ("query-terms", .request(tag: 1, timeoutMilliseconds: 1_000, .query(QueryRequest(terms)))),
             ("queried", .response(tag: 1, .queried(QueryAnswer(rows: rows, last: key)))),
             ("queried-last", .response(tag: 1, .queried(QueryAnswer(rows: [], last: nil)))),
             ("scan-index", .peer(.scanIndex(tag: 1, IndexQuestion(range: group, countMax: 60)))),

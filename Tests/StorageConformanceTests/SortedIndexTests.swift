@@ -61,6 +61,49 @@ struct SortedIndexTests {
     }
 
     @Test(arguments: EngineKind.allCases)
+    func theEntriesOfTermsFollowTheStoredVersions(_ kind: EngineKind) throws {
+        let store = try Store(kind)
+        let index = try IndexName("n_int".utf8)
+        let range = IndexRange(
+            bucket: ByteBuffer(string: "carts"), termIndex: index, lower: ByteBuffer(), upper: nil, isReversed: false)
+        var random = SeededRandom(seed: 8)
+        var expected: [String: Set<Int64>] = [:]
+        for counter in UInt64(1)..<150 {
+            let key = "k\(random.below(6))"
+            let name = try Sample.name(key)
+            let numbers = (0..<random.below(3)).map { _ in [.min, -1, 0, 1, 256, Int64.max][Int(random.below(6))] }
+            var terms = IndexTerms()
+            for number in numbers { try terms.add(ByteBuffer(string: String(number)), to: index) }
+            let plain = Sample.version(counter, String(repeating: "v", count: 1 << Int(random.below(14))))
+            let metadata = try VersionMetadata(contentType: ByteBuffer(), fields: terms.fields)
+            let version = plain.with(metadata: metadata, value: plain.value)
+            switch random.below(4) {
+            case 0:
+                _ = try store.delete(name, .overwrite)
+                expected[key] = nil
+            case 1:
+                _ = try store.put(name, version, .blind)
+                expected[key, default: []].formUnion(numbers)
+            case 2:
+                _ = try store.merge(name, Sample.record(version))
+                expected[key] = Set(numbers)
+            default:
+                _ = try store.put(name, version)
+                expected[key] = Set(numbers)
+            }
+            if counter % 50 == 0 { try store.reopen() }
+            guard case .indexed(let page) = try store.commit([.index(store.tag(), range, countMax: 1_000)])[0] else {
+                Issue.record("the scan failed")
+                return
+            }
+            let found = page.entries.compactMap { range.parts(of: $0.position) }
+            let pairs = expected.flatMap { key, numbers in numbers.map { ($0, key) } }.sorted { $0 < $1 }
+            try #require(
+                found.map { "\(String(buffer: $0.term)) \(String(buffer: $0.key))" } == pairs.map { "\($0) \($1)" })
+        }
+    }
+
+    @Test(arguments: EngineKind.allCases)
     func aHintHasNoEntry(_ kind: EngineKind) throws {
         let store = try Store(kind)
         let name = try Sample.name("g/1", bucket: Self.bucket)

@@ -85,6 +85,7 @@ def test_every_served_path_is_described(description, allowed):
     paths = [literal for literal in literals if literal.startswith("/")]
     paths += [f"/v1/{panel}" for panel in enum_cases("Admin/PanelRoutes.swift")]
     paths += candidates(words, words)
+    paths += ["/buckets/x/index/x/x", "/buckets/x/index/x/x/x", "/buckets/x/index/x/x/x/x"]
     for kind in ["default", *enum_cases("Objects/RiakResources.swift")]:
         paths += [f"/types/{kind}{path}" for path in candidates(["buckets", "props"], words)]
     assert {"/v1/usage", "/v1/repair/x", "/openapi.json", "/types/maps/buckets/x/datatypes/x"} <= set(paths)

@@ -37,7 +37,16 @@ def send(node, method, template, query, repair):
     kind = next((word for word in BODIES if word in template), None)
     if (method, template) == ("put", "/riak/{bucket}"):
         kind = "props"
-    values = {"bucket": kind or "objects", "key": "key", "type": "sets", "id": repair}
+    values = {
+        "bucket": kind or "objects",
+        "key": "key",
+        "type": "sets",
+        "id": repair,
+        "index": "n_int",
+        "term": "1",
+        "from": "1",
+        "to": "2",
+    }
     if template.endswith("/query"):
         values["bucket"] = "objects@ordered"
     body = json.dumps(BODIES.get(kind, {})) if method in ("put", "post") else None

@@ -21,7 +21,17 @@ def test_riak_objects(nodes):
     assert client.bucket("plain").get("k").data == {"a": 1}
 
 
-def test_riak_options_are_accepted_but_indexes_and_links_are_not(nodes):
+def test_riak_indexes(nodes):
+    bucket = connect(nodes[0]).bucket("indexed")
+    for key, age in ("ada", 36), ("bob", 7), ("cy", 40):
+        bucket.new(key, 1).add_index("age_int", age).add_index("tag_bin", "a b").add_index("tag_bin", key).store()
+    assert bucket.get("ada").indexes == {("age_int", 36), ("tag_bin", "a b"), ("tag_bin", "ada")}
+    assert list(bucket.get_index("age_int", 0, 39, return_terms=True)) == [(7, "bob"), (36, "ada")]
+    assert [page.results for page in bucket.paginate_index("tag_bin", "a b", max_results=2)] == [["ada", "bob"], ["cy"]]
+    assert [key for part in bucket.stream_index("age_int", 30, 50) for key in part] == ["ada", "cy"]
+
+
+def test_riak_options_are_accepted_but_links_are_not(nodes):
     client = connect(nodes[0])
     bucket = client.bucket("options")
     bucket.set_property("r", "quorum")
@@ -29,9 +39,8 @@ def test_riak_options_are_accepted_but_indexes_and_links_are_not(nodes):
     assert bucket.get("k", r=2, pr=1, timeout=20_000, basic_quorum=True, notfound_ok=False).data == 1
     assert client.get_keys(bucket, timeout=20_000) == ["k"]
     assert bucket in client.get_buckets(timeout=20_000)
-    for refused in (bucket.new("k", 2).add_index("age_int", 36), bucket.new("k", 2).add_link(("options", "k", "self"))):
-        with pytest.raises(Exception, match="received 400"):
-            refused.store()
+    with pytest.raises(Exception, match="received 400"):
+        bucket.new("k", 2).add_link(("options", "k", "self")).store()
     bucket.get("k").delete(r=2, w=2, dw=1, pr=1, pw=1, timeout=20_000)
     assert not bucket.get("k").exists
 

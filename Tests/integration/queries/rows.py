@@ -53,5 +53,10 @@ def keys(nodes, bucket=BUCKET, **parameters):
     return [row["key"] for page in pages(nodes, bucket, **parameters) for row in page]
 
 
+def found(nodes, bucket, index, **parameters):
+    """The term and key of each row of an index."""
+    return [(row["term"], row["key"]) for row in rows(nodes, bucket, index=index, **parameters)]
+
+
 def values(row):
     return sorted(sibling["value"] for sibling in row["siblings"])

@@ -85,7 +85,7 @@ def test_the_command_keeps_the_order_of_each_key_and_replaces_values(nodes, tmp_
     file.write_text("\ufeff" + "\r\n".join(map(json.dumps, operations)) + "\r\n\r\n")
     found = [json.loads(line) for line in nodes[0].gyre("batch", file, "--bucket=file").stdout.splitlines()]
     assert statuses(found) == [204] * 2500 + [200, 204, 404] and values(found[2500]) == ["2401"]
-    refused = nodes[0].gyre("batch", "-", "--bucket=b", input=f"{json.dumps(PUT)}\nget k\n", code=64)
+    refused = nodes[0].gyre("batch", "-", "--bucket=b", input=f"{json.dumps(PUT)}\nget k\n", code=74)
     assert "line 2" in refused.stderr and nodes[0].http("GET", "/buckets/b/keys/untouched").status == 404
 
 

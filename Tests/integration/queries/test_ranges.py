@@ -157,5 +157,11 @@ def test_a_csv_file_becomes_a_time_series(nodes, tmp_path):
     assert values(found[1]) == ['{"Sensor":"s7","At":"2026-01-05T11:30:00+01:00","n":"10","value":"20.5"}']
     nodes[0].gyre("import", file, "--bucket=numbers@ordered", "--key-column=sensor", "--key-column=n:int")
     assert keys(nodes, "numbers@ordered", prefix="s7/") == [f"s7/{9:020}", f"s7/{10:020}"]
+    spellings = ["2026-01-05 10:00Z", "2026-01-05 10:00:01 UTC", "2026-01-05 11:00:02 +0100", "2026-01-05 10:00:03", "2026-01-06"]
+    times = tmp_path / "times.csv"
+    times.write_text("at,n\n" + "".join(f"{time},1\n" for time in spellings))
+    assert "at:utc" in nodes[0].gyre("import", times, "--bucket=utc@ordered", "--key-column=at:time", code=74).stderr
+    nodes[0].gyre("import", times, "--bucket=utc@ordered", "--key-column=at:utc")
+    assert keys(nodes, "utc@ordered") == [f"2026-01-05T10:00:0{second}.000Z" for second in range(4)] + ["2026-01-06T00:00:00.000Z"]
     refused = nodes[0].gyre("import", file, "--bucket=none@ordered", "--key-column=sensor", "--key-column=value:int", code=None)
     assert refused.code != 0 and "value" in refused.stderr and keys(nodes, "none@ordered") == []

@@ -4,7 +4,7 @@ from harness import gyre
 from harness.relay import REQUEST_KIND_OFFSET, relayed
 
 # The kind of an inquiry, and the topic of a wait for the regions.
-WAIT_REQUEST = bytes([0x22, 24])
+WAIT_REQUEST = bytes([0x22, 42])
 LOST_CONNECTIONS = 3
 
 

@@ -13,6 +13,8 @@ from stores import RECORDINGS, extract, read_databases_alone, serve
 
 # The recordings that have data directories. Of the backups, only the first includes the node that it was taken from.
 STORES = sorted(path.name.removesuffix(".tar.xz") for path in RECORDINGS.glob("*.tar.xz") if not path.match("backup[2-9]*"))
+# test_earlier_ordered_buckets.py interrupts the conversion of this one.
+STORES.remove("ordered")
 # The directories of single nodes from before N was recorded. The others of that age belong to clusters of three.
 UNRECORDED_SINGLE_NODES = ["format6", "backup1"]
 # The logins of the recordings that have authentication on.

@@ -179,7 +179,7 @@ def test_an_ordered_bucket_is_shown_in_its_order(node, page):
     enter(page, "log@ordered", "s/")
     lists(page, keys)
     assert page.value("[...document.querySelectorAll('#key-list a')].map((one) => one.textContent)") == keys
-    assert_no_errors(page)
+    assert_no_errors(page, node)
 
 
 def test_key_browser_enforces_grants(cluster, page):
