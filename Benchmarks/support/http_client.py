@@ -1,24 +1,25 @@
-"""An HTTP client that keeps one connection to each server, and uses them in turn."""
+"""An HTTP client for several threads, whose connections are spread evenly over the servers."""
 
 import http.client
 import itertools
 import json
-import socket
+import threading
 from collections.abc import Mapping, Sequence
 from typing import Any
 
 
 class HTTPClient:
     def __init__(self, ports: Sequence[int]) -> None:
-        self._connections = [http.client.HTTPConnection("127.0.0.1", port, timeout=120) for port in ports]
-        self._turns = itertools.cycle(self._connections)
+        self._ports = itertools.cycle(ports)
+        self._connections: dict[int, http.client.HTTPConnection] = {}
 
     def request(self, method: str, target: str, body: bytes = b"", headers: Mapping[str, str] | None = None) -> bytes:
-        """Returns the body of a successful response."""
-        connection = next(self._turns)
+        """Returns the body of a successful response. Each thread has its own connection."""
+        thread = threading.get_ident()
+        if thread not in self._connections:
+            self._connections[thread] = http.client.HTTPConnection("127.0.0.1", next(self._ports), timeout=120)
+        connection = self._connections[thread]
         connection.request(method, target, body or None, dict(headers or {}))
-        # A delayed acknowledgment would stall a server that sends the head and the body of a response separately.
-        connection.sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_QUICKACK, 1)
         response = connection.getresponse()
         content = response.read()
         assert response.status < 300, f"{method} {target} failed with {response.status}: {content[:500]!r}"
@@ -29,5 +30,5 @@ class HTTPClient:
 
     def close(self) -> None:
         """Closes the connections before a server does so. The next request opens a new one."""
-        for connection in self._connections:
-            connection.close()
+        while self._connections:
+            self._connections.popitem()[1].close()

@@ -43,8 +43,7 @@ class K2V:
     def count_rows(self, first_key: str, limit: int) -> int:
         """Reads a range within the group of `first_key`."""
         group, start = first_key.split("/")
-        (result,) = json.loads(self._post({"search": ""}, [{"partitionKey": group, "start": start, "limit": limit}]))
-        return len(result["items"])
+        return self._post({"search": ""}, [{"partitionKey": group, "start": start, "limit": limit}]).count(b'"sk":')
 
     def _post(self, query: dict[str, str], document: object) -> bytes:
         body = json.dumps(document).encode()

@@ -33,7 +33,7 @@ WORKLOADS = {
     "tail-latency": Workload("latency while a node is dead, sick or joining", tail_latency.measure, rounds=3, seconds=15, keys=20_000),
     "admission": Workload("transactions from thousands of clients", admission.measure, seconds=10),
     "bulk-load": Workload("valkey-cli --pipe through one connection, compared with Valkey", bulk_load.measure, VALKEY),
-    "queries": Workload("ranges and batches, compared with Garage K2V", queries.measure, ("Garage",), keys=1_000_000),
+    "queries": Workload("ranges, indexes and batches, compared with Garage K2V", queries.measure, ("Garage",), keys=1_000_000),
     "collections": Workload("changing one member of a small and a large collection", throughput.collections),
     "maintenance": Workload("import, repair, backup and rebuild", maintenance.measure, VALKEY),
     "backups": Workload("backups of 2 GB, and their effect on writers", backups.measure, keys=500_000),
