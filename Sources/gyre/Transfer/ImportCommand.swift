@@ -112,7 +112,8 @@ struct ImportCommand: AsyncParsableCommand {
         style.columns = self.columns?.split(separator: ",", omittingEmptySubsequences: false).map(String.init)
         style.isPostgresText = self.postgresText
         if !self.indexColumn.isEmpty, BucketName.isRedisDatabase(ByteBuffer(string: style.bucket ?? "")) {
-            throw GyreError(.termsInDatabase)
+            throw ValidationError(
+                "a Redis database cannot have secondary indexes; use --index-column with another bucket")
         }
         do { style.indexColumns = try self.indexColumn.map(IndexColumn.init) } catch {
             throw ValidationError("\(error)")
