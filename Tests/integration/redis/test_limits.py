@@ -56,7 +56,7 @@ SHAPES = {
     "spublish": "CHANNEL LONG", "sentinel": "GET-MASTER-ADDR-BY-NAME LONG", "wait": "1 1", "waitaof": "1 1 1",
     "auth": "LONG LONG", "client": "LIST ID [1]", "command": "INFO [get]", "acl": "GETUSER LONG", "slowlog": "GET -1",
     "config": "GET PATTERN", "latency": "HISTORY LONG", "module": "LIST", "flushdb flushall": "SYNC", "gyre.get": "redis K", "gyre.put": "bucket new LONG",
-    "gyre.del": "bucket new CAUSAL | bucket new LONG", "gyre.query": "b@ordered FROM LONG | b@ordered CURSOR LONG | b INDEX t_bin TERM LONG",
+    "gyre.del": "bucket new CAUSAL | bucket new LONG", "gyre.query": "b@ordered LIMIT 1000 | b@ordered FROM LONG | b@ordered CURSOR LONG | b INDEX t_bin TERM LONG",
 }  # fmt: skip
 SHAPES = {name: shapes.split(" | ") for names, shapes in SHAPES.items() for name in names.split()}
 ROUTES = ["alone", "multi", "script"]
