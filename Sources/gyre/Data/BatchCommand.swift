@@ -14,9 +14,10 @@ struct BatchCommand: AsyncParsableCommand {
         abstract: "Run many gets, puts and deletes from a file.",
         discussion: """
             Each line of the file is one operation in JSON:
-              {"op":"get","key":"a"}
-              {"op":"put","key":"b","value":"x","content_type":"text/plain","ttl":"30m"}
-              {"op":"delete","key":"c"}
+              {"op": "get", "key": "a"}
+              {"op": "put", "key": "b", "value": "x", "content_type": "text/plain"}
+              {"op": "put", "key": "c", "value": "y", "ttl": "30m"}
+              {"op": "delete", "key": "d"}
 
             Use key_base64 and value_base64 for binary data, and "indexes":{"year_int":[1815]} for the terms of a put. A put or delete replaces the values that it finds, as \
             'gyre put' does. With the field context, it replaces only the values that this context covers.
