@@ -31,9 +31,6 @@ extension VersionMetadata {
     /// A time by which all fields of the hash have expired, in milliseconds since 1970.
     var fieldsEnd: UInt64? { self.control(.fieldsEnd).flatMap { $0.getInteger(at: $0.readerIndex) } }
 
-    /// Whether the value is a hash in which all fields expire.
-    public var hasFieldsEnd: Bool { self.has(.fieldsEnd) }
-
     /// A copy whose only control field is `fieldsEnd`.
     var keepingFieldsEnd: VersionMetadata {
         self.hasControls ? self.with(self.control(.fieldsEnd).map { [(.fieldsEnd, $0)] } ?? []) : self
