@@ -16,7 +16,7 @@ import NIOCore
 ///
 /// - An operation in flight is in exactly one table, and ends by its deadline.
 /// - A dot is issued only once, and only below the leased ceiling.
-/// - An update is sent to other replicas only after the local disk has reported it durable or `staged`.
+/// - An update is sent to other replicas only after the local disk has reported it durable.
 public struct Node: ~Copyable {
     /// The node's settings. Only `tune` changes them.
     public internal(set) var options: NodeOptions
@@ -65,6 +65,8 @@ public struct Node: ~Copyable {
     var readyQueries: [UInt64] = []
     /// Whether the conditions for using ordered buckets were met once, after which they stay met.
     var hasUsedOrderedBuckets = false
+    /// Whether this node has refused a record that a node of the previous release stores in such a bucket.
+    var hasRefusedOrderedRecords = false
     var explains: SlotTable<ExplainOperation>
     var inspections: SlotTable<InspectOperation>
     var locks: LockTable

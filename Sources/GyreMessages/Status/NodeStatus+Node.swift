@@ -10,6 +10,8 @@ extension NodeStatus {
         public var room: DiskRoom?
         /// The number of keys in the partition that has the most.
         public var fullestPartitionKeys = 0
+        /// Whether the node has refused records that the previous release has placed in an ordered bucket.
+        public var refusesOrderedRecords = false
         public var tombstones: UInt64 = 0
         public var tombstonesCollected: UInt64 = 0
         /// The number of nodes that tombstone collection is waiting for.

@@ -156,6 +156,7 @@ extension Node {
         if let need = source.diskNeed, !self.hasRoom(for: records, need: need) { return .diskFull }
         if !self.hasAdoptedCurrent, source.diskNeed != nil, records.contains(where: \.name.isOrdered) {
             // A node of the previous release has placed the key by another token, so no read would find it here.
+            self.hasRefusedOrderedRecords = true
             return .overloaded
         }
         guard source.countsTowardLoad else { return .accepted }

@@ -113,6 +113,7 @@ extension Node {
         var disk = NodeStatus.Disk()
         disk.room = self.disk.room
         disk.fullestPartitionKeys = self.usage.table.fullestPartitionKeys
+        disk.refusesOrderedRecords = self.hasRefusedOrderedRecords && !self.hasAdoptedCurrent
         disk.tombstones = figures.tombstones
         disk.tombstonesCollected = self.counters.tombstonesCollected
         disk.collectorsMissing = UInt64(self.collectorsMissing)

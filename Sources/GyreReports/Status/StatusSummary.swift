@@ -133,7 +133,16 @@ package struct StatusSummary: Sendable {
         self.rebuild = RebuildSummary(status, change)
         self.clusterProblems =
             Self.problems(self.rows, status, damage) + self.rebuild.problems + Self.blocked(self.rows, status, change)
-            + regions.problems
+            + regions.problems + Self.stalledUpgrade(status)
+    }
+
+    /// Explains why hints and ring changes stall once the previous release has stored keys of an ordered bucket.
+    private static func stalledUpgrade(_ status: ClusterStatus) -> [String] {
+        guard status.reports.contains(where: \.disk.refusesOrderedRecords) else { return [] }
+        return [
+            "a node that has not been upgraded has stored keys in a bucket whose name ends in '\(OrderedBucket.suffix)', "
+                + "and the upgraded nodes cannot accept them. Stop all nodes, and then start each with the new version"
+        ]
     }
 
     /// Warns of a partition that is slow to repair, transfer and back up, because each of its Merkle leaves has

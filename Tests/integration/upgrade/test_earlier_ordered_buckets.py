@@ -105,6 +105,7 @@ def test_a_bucket_that_is_created_during_an_upgrade_is_not_lost(cluster, previou
     nodes.wait_until_healthy()
     assert "upgraded" in nodes[0].gyre("put", "--bucket", ORDERED_BUCKET, "g/0", "value", code=None).stderr
     assert nodes[1].http("PUT", f"/buckets/{ORDERED_BUCKET}/keys/g/1", "value").status == 204
+    until(lambda: "Stop all nodes" in nodes[0].gyre("status", code=None).stdout, "status names the cause of the stalled hint")
     nodes.stop()
     for node in nodes:
         node.start(binary=cluster.binary)
