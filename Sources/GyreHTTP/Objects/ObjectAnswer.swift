@@ -89,8 +89,7 @@ struct ObjectAnswer {
     }
 
     /// Builds the response with the selected versions and the causal context of all siblings.
-    /// - Parameter boundary: The multipart boundary. It must not occur in any value.
-    func answer(boundary: String, status: HTTPResponse.Status = .ok) -> Answer {
+    func answer(status: HTTPResponse.Status = .ok) -> Answer {
         guard let first = self.versions.first else { return self.notFound }
         var answer: Answer
         if self.wantsDocument {
@@ -101,7 +100,7 @@ struct ObjectAnswer {
             answer.fields = self.fields(of: first)
             answer.body = first.value
         } else {
-            answer = self.wantsParts ? self.parts(boundary) : self.list
+            answer = self.wantsParts ? self.parts() : self.list
             self.addValidators(to: &answer.fields, self.versions, self.tag)
         }
         answer.fields.append(self.context)
@@ -146,7 +145,9 @@ struct ObjectAnswer {
         return Answer(.multipleChoices, "text/plain", "Siblings:\n\(tags)")
     }
 
-    private func parts(_ boundary: String) -> Answer {
+    private func parts() -> Answer {
+        // With 128 random bits, the boundary is unpredictable and does not occur in a value by accident.
+        let boundary = hexadecimal(UInt64.random(in: .min ... .max)) + hexadecimal(UInt64.random(in: .min ... .max))
         var answer = Answer(.multipleChoices)
         answer.fields[.contentType] = "multipart/mixed; boundary=\(boundary)"
         for version in self.versions {

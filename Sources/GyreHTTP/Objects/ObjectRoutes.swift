@@ -41,7 +41,7 @@ struct ObjectRoutes: Sendable {
         // Preconditions are ignored if the key does not exist (RFC 9110 §13.2.1).
         guard let tag = found.tag else { return found.notFound }
         switch request.conditions.verdict(on: found.versions, at: self.local.clusterTime, answer: tag) {
-        case .pass: return found.answer(boundary: Self.makeBoundary())
+        case .pass: return found.answer()
         case .notModified: return found.notModified(isNamed: request.conditions.nameTags)
         case .fail: throw .precondition
         }
@@ -55,8 +55,7 @@ struct ObjectRoutes: Sendable {
         let (context, shown) = try await self.put(request, value, ttl: ttl)
         var answer: Answer
         if let siblings = shown, !self.answer(request, siblings).hasWrongType {
-            answer = self.answer(request, siblings).answer(
-                boundary: Self.makeBoundary(), status: location == nil ? .ok : .created)
+            answer = self.answer(request, siblings).answer(status: location == nil ? .ok : .created)
         } else {
             answer = Answer(location == nil ? .noContent : .created)
             answer.fields.append(self.field(context, of: request))
@@ -247,10 +246,5 @@ struct ObjectRoutes: Sendable {
 
     static var unexpectedResponse: Refusal {
         Refusal(.internalServerError, "failed", "the node sent an unexpected response")
-    }
-
-    /// Returns 128 random bits, so that the boundary is unpredictable and does not occur in a value by accident.
-    private static func makeBoundary() -> String {
-        hexadecimal(UInt64.random(in: .min ... .max)) + hexadecimal(UInt64.random(in: .min ... .max))
     }
 }

@@ -19,5 +19,9 @@ struct GuardedChannel: ServerChildChannel {
         }.flatMap { self.base.setup(channel: channel, logger: logger) }
     }
 
-    func handle(value: Value, logger: Logger) async { await self.base.handle(value: value, logger: logger) }
+    func handle(value: Value, logger: Logger) async {
+        await withTaskExecutorPreference(LoopExecutor(value.channel.eventLoop)) {
+            await self.base.handle(value: value, logger: logger)
+        }
+    }
 }

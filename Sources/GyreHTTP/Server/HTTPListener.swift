@@ -15,9 +15,12 @@ import Synchronization
 
 /// The HTTP interface of a node: Riak-style key access, metrics and the status page. Sendable.
 ///
-/// The listener has its own event loop, so that it does not delay the node. It shuts down gracefully with its service
+/// The listener has its own event loops, so that it does not delay the node. It shuts down gracefully with its service
 /// group. Outside a group, call `stop`.
 package final class HTTPListener: Service, Sendable {
+    /// More loops would accept requests faster than the node's one thread can serve them.
+    private static let loopsMax = 4
+
     /// The listening address, with the port that was actually bound.
     package let address: PeerAddress
     private let group: MultiThreadedEventLoopGroup
@@ -90,8 +93,8 @@ package final class HTTPListener: Service, Sendable {
         _ address: PeerAddress, _ limits: HTTPLimits, _ routes: HTTPRoutes, _ gate: ConnectionGate,
         _ clients: [GyreClient], _ tls: ServerTLS?, _ log: Logger
     ) async throws {
-        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-        ThreadName.set("gyre-http", of: group.next())
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: min(max(1, System.coreCount / 2), Self.loopsMax))
+        for loop in group.makeIterator() { ThreadName.set("gyre-http", of: loop) }
         let quiet = log.quiet(below: .warning)
         let configuration = HTTP1Channel.Configuration(
             additionalChannelHandlers: [ConnectionGuard(gate, limits, routes.memory, routes.objects.local)],

@@ -80,6 +80,7 @@ struct HTTPRoutes: Sendable {
             // Set the length explicitly, because the response to `HEAD` has no body and would otherwise report 0.
             if request.method == .head { answer.fields[.contentLength] = String(await pieces.encodedBytes()) }
         }
+        if let stream = answer.stream { answer.stream = { out in try await offLoop { try await stream(&out) } } }
         let index = answer.status.code / 100 - 2
         if self.classes.indices.contains(index) { self.classes[index].increment() }
         let response = answer.response(to: request.method)
@@ -101,7 +102,12 @@ struct HTTPRoutes: Sendable {
             try RequestCheck(route: route, method: request.method, query: query).run(request.headers, body)
             return try await self.dispatch(route, query, request, body, for: requester, channel)
         }
-        guard use.isChange else { return try await work() }
+        guard use.isChange else {
+            switch route {
+            case .object, .query: return try await work()
+            default: return try await offLoop(work)
+            }
+        }
         // An administrative change waits for the audit log and the disk, and neither has a timeout of its own.
         let timeout = try query.timeout(self.limits) ?? self.limits.changeTimeout
         return try await Answer.within(timeout, on: channel.eventLoop, work)
