@@ -63,20 +63,17 @@ enum Base64 {
 
     /// The text of `bytes`, without padding.
     static func encode(_ bytes: ByteBuffer, _ alphabet: [UInt8]) -> String {
-        var text: [UInt8] = []
-        text.reserveCapacity(bytes.readableBytes * 4 / 3 + 3)
-        var bits: UInt32 = 0
-        var bitCount = 0
-        for byte in bytes.readableBytesView {
-            bits = bits << 8 | UInt32(byte)
-            bitCount += 8
-            while bitCount >= 6 {
-                bitCount -= 6
-                text.append(alphabet[Int(bits >> UInt32(bitCount)) & 63])
+        let count = (bytes.readableBytes * 4 + 2) / 3
+        return bytes.withUnsafeReadableBytes { bytes in
+            String(unsafeUninitializedCapacity: count) { text in
+                for index in 0..<count {
+                    let (first, skipped) = (index * 6).quotientAndRemainder(dividingBy: 8)
+                    let pair = Int(bytes[first]) << 8 | (first + 1 < bytes.count ? Int(bytes[first + 1]) : 0)
+                    text[index] = alphabet[pair >> (10 - skipped) & 63]
+                }
+                return count
             }
         }
-        if bitCount > 0 { text.append(alphabet[Int(bits << UInt32(6 - bitCount)) & 63]) }
-        return String(decoding: text, as: UTF8.self)
     }
 
     /// Decodes `text` in either alphabet, with or without padding. Returns nil for an invalid character or invalid

@@ -27,6 +27,8 @@ struct IndexRound {
     let generation: UInt64
     /// The nodes that have yet to answer.
     private(set) var awaited: [NodeID] = []
+    /// Those of `awaited` that are asked only if another owner refuses or is late.
+    private var spare: [NodeID] = []
     private let ring: Ring
     private let needed: Int
     private let partitions: ClosedRange<Int>
@@ -53,9 +55,28 @@ struct IndexRound {
         self.lacksAnswers = needed > ring.ownersPerPartition || !owners.allSatisfy(isReachable)
     }
 
+    /// Returns the nodes to ask at once. If each of them owns all partitions, R prompt ones suffice.
+    mutating func firstToAsk(by me: NodeID, isPrompt: (NodeID) -> Bool) -> [NodeID] {
+        guard !self.lacksAnswers, self.awaited.count == self.ring.ownersPerPartition else { return self.awaited }
+        // Starting at the coordinator saves a message, and spreads the scans evenly.
+        let start = self.awaited.firstIndex(of: me) ?? 0
+        let first = (self.awaited[start...] + self.awaited[..<start]).filter(isPrompt).prefix(self.needed)
+        guard first.count == self.needed else { return self.awaited }
+        self.spare = self.awaited.filter { !first.contains($0) }
+        return Array(first)
+    }
+
+    /// Returns the nodes to ask now, because the first ones are late or their answers have not sufficed.
+    mutating func nextToAsk(isLate: Bool) -> [NodeID] {
+        guard isLate || self.lacksAnswers || self.awaited == self.spare else { return [] }
+        defer { self.spare = [] }
+        return self.spare
+    }
+
     /// Takes the answer of an awaited node. It counts for the partitions that the node owns and has complete.
     mutating func take(_ answer: IndexAnswer, from node: NodeID, isCurrent: Bool) {
         self.awaited.removeAll { $0 == node }
+        self.spare.removeAll { $0 == node }
         let owned = self.partitions(of: node)
         let counted = owned.intersection(answer.complete)
         if counted.count < owned.count { self.lacksAnswers = true }

@@ -12,6 +12,8 @@ protocol QueryHost: NodeContext, ~Copyable {
 
     /// Whether other nodes have acknowledged writes for `node`.
     func isCatchingUp(_ node: NodeID) -> Bool
+    /// Whether `node` has lately answered as fast as the others.
+    func respondsPromptly(_ node: NodeID) -> Bool
     /// Asks a node, which may be this one, for entries. Its answer goes to `Queries.onAnswer`.
     mutating func ask(_ node: NodeID, _ question: IndexQuestion, tag: UInt64)
     /// Begins ordinary gets. Their responses go to `Queries.onRead`.
@@ -81,10 +83,14 @@ final class Queries<Host: QueryHost & ~Copyable> {
         for tag in self.operations.tags { self.onAnswer(.refused, from: node, tag, &host) }
     }
 
-    /// Ends the pages that are past their deadline. A get ends by itself.
+    /// Ends the pages that are past their deadline, and asks further owners for late scans. A get ends by itself.
     func expire(_ host: inout Host) {
         for tag in self.operations.tags {
-            guard let operation = self.operation(tag), host.now.instant >= operation.deadline else { continue }
+            guard let operation = self.operation(tag) else { continue }
+            guard host.now.instant >= operation.deadline else {
+                if host.now.instant >= operation.scanIsLateAt { self.askSpareOwners(tag, isLate: true, &host) }
+                continue
+            }
             switch operation.phase {
             case .scanning(let round): self.end(tag, with: .failed(round.lateFailure), &host)
             case .awaitingMemory: self.end(tag, with: .failed(.overloaded), &host)
@@ -103,8 +109,8 @@ final class Queries<Host: QueryHost & ~Copyable> {
             // An answer proves nothing about the owners in another ring.
             if round.generation != host.ringGeneration { return self.scan(tag, &host) }
             guard round.isComplete(isCurrent: { !host.isCatchingUp($0) }) else {
-                if let failure = round.failure { self.end(tag, with: .failed(failure), &host) }
-                return
+                if let failure = round.failure { return self.end(tag, with: .failed(failure), &host) }
+                return self.askSpareOwners(tag, isLate: false, &host)
             }
             let union = round.union
             operation.candidates = union.entries[...]
@@ -148,12 +154,22 @@ final class Queries<Host: QueryHost & ~Copyable> {
         // Each round has a new tag, so that a late answer to an earlier round is ignored.
         let operation = self.operations.remove(index)
         let tag = self.operations.insert(operation)
-        let round = IndexRound(
+        var round = IndexRound(
             operation.nextQuestion, needed: operation.needed, ring: host.ring, generation: host.ringGeneration
         ) { host.isReachable($0) }
-        operation.phase = .scanning(round)
         if let failure = round.failure { return self.end(tag, with: .failed(failure), &host) }
-        for node in round.awaited { host.ask(node, round.question, tag: tag) }
+        let nodes = round.firstToAsk(by: host.me) { host.respondsPromptly($0) && !host.isCatchingUp($0) }
+        operation.phase = .scanning(round)
+        operation.scanIsLateAt = host.now.instant.advanced(by: host.options.hedgeDelayLeast)
+        for node in nodes { host.ask(node, round.question, tag: tag) }
+    }
+
+    private func askSpareOwners(_ tag: UInt64, isLate: Bool, _ host: inout Host) {
+        guard let operation = self.operation(tag), case .scanning(var round) = operation.phase else { return }
+        let nodes = round.nextToAsk(isLate: isLate)
+        guard !nodes.isEmpty else { return }
+        operation.phase = .scanning(round)
+        for node in nodes { host.ask(node, round.question, tag: tag) }
     }
 
     private func read(_ places: [Int], of operation: QueryOperation, _ tag: UInt64, _ host: inout Host) {

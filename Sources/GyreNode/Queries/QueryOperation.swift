@@ -39,6 +39,8 @@ final class QueryOperation {
     /// From this time on, a page that has made progress ends instead of beginning more work.
     let endsShortAt: Instant
     var phase = Phase.awaitingMemory
+    /// When the remaining owners are asked, if the current scan has not ended by then.
+    var scanIsLateAt = Instant.distantFuture
     /// The entries that have yet to be read, and whether the range may have more.
     var candidates: ArraySlice<IndexEntry> = []
     var hasMoreEntries = true

@@ -20,6 +20,8 @@ struct ReadRound {
 
     /// The maximum total size of the keys of a round.
     static let keyBytesMax = 1 << 20
+    /// The maximum total size of the records of a snapshot. Other reads count them toward the memory limit.
+    static let snapshotBytesMax = 4 << 20
     /// The least time that the partner has to confirm a snapshot, which is much dearer to repeat than a single get.
     static let snapshotWaitLeast = TimeSpan.milliseconds(50)
     /// The partner's answer for a record that it cannot read at once.
@@ -109,7 +111,11 @@ extension Node {
 
     /// The first of the other owners that responds promptly.
     func promptPeer(among owners: ArraySlice<NodeID>) -> NodeID? {
-        owners.first { $0 != self.me && self.isReachable($0) && !self.isAvoided($0) && !self.peers.quiet.contains($0) }
+        owners.first { $0 != self.me && self.respondsPromptly($0) }
+    }
+
+    func respondsPromptly(_ node: NodeID) -> Bool {
+        self.isReachable(node) && !self.isAvoided(node) && !self.peers.quiet.contains(node)
     }
 
     /// Returns the round for these gets, or nil unless it can serve all of them.
@@ -123,12 +129,15 @@ extension Node {
         else { return nil }
         var round = self.round(with: partner, isSnapshot: true)
         round.entries.reserveCapacity(gets.count)
+        var recordBytes = 0
         for get in gets {
             let owners = self.ring.owners(of: self.ring.partition(of: get.name.token))
             round.keyBytes += get.name.key.readableBytes
             guard get.name.bucket == first.bucket, round.keyBytes <= ReadRound.keyBytesMax, owners.contains(self.me),
                 owners.contains(partner), let entry = self.look(at: get.name, for: .client(get.address))
             else { return nil }
+            recordBytes += entry.record.readableBytes
+            guard recordBytes <= ReadRound.snapshotBytesMax else { return nil }
             round.entries.append(entry)
         }
         return round

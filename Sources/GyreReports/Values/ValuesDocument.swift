@@ -77,7 +77,7 @@ package struct ValuesDocument: Sendable {
         }
         self.open.append(literal: ",\"siblings\":[")
         for (index, version) in siblings.versions.enumerated() {
-            self.append(raw: index == 0 ? "{" : ",{")
+            self.open.append(literal: index == 0 ? "{" : ",{")
             self.append(version)
             self.open.append(literal: "}")
         }
@@ -89,7 +89,7 @@ package struct ValuesDocument: Sendable {
     package mutating func append(rows: [QueryAnswer.Row], of request: QueryRequest) throws(Failure) {
         self.open.reserveCapacity(rows.count * Self.usualRowBytes)
         for (index, row) in rows.enumerated() {
-            self.append(raw: index == 0 ? "{" : ",{")
+            self.open.append(literal: index == 0 ? "{" : ",{")
             self.append(key: row.key)
             if let index = request.range.termIndex {
                 self.open.append(literal: ",\"term\":")
@@ -157,6 +157,9 @@ package struct ValuesDocument: Sendable {
         } else {
             json.append(literal: "null")
         }
+        guard !version.metadata.isEmpty else {
+            return json.append(literal: ",\"content_type\":\"\",\"content_encoding\":null,\"metadata\":[]")
+        }
         var encoding = JSONText.null
         var metadata: [JSONText] = []
         for field in version.metadata.shownFields where !field.isOfTerms {
@@ -168,7 +171,7 @@ package struct ValuesDocument: Sendable {
             }
         }
         json.append(literal: ",\"content_type\":\"")
-        if !version.metadata.isEmpty { json.append(escaping: String(buffer: version.metadata.contentType)) }
+        json.append(escaping: String(buffer: version.metadata.contentType))
         json.append(literal: "\",\"content_encoding\":")
         json.append(encoding)
         json.append(literal: ",\"metadata\":")
