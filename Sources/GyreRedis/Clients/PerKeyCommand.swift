@@ -58,11 +58,34 @@ final class PerKeyCommand {
         CommandWork.run(self.command, self.arguments, self.names, tracked: self.tracked, service) { done($0.reply) }
     }
 
+    /// Reads the keys in one read round if that serves all of them, and otherwise one by one.
     private func read(done: @escaping (Reply) -> Void) {
-        let service = self.client.service
+        let host = self.client.service.host
         let names = self.parts.map { self.names[$0] }
+        if names.count > 1, host.usesBallots(in: names[0].bucket) { self.versions = [:] }
+        guard self.versions != nil, self.listsValues, self.watch == nil, self.tracked == nil else {
+            return self.readEach(names, done: done)
+        }
+        self.replies = Array(repeating: .null, count: names.count)
+        var waiting = names.count
+        var isServed = true
+        host.readRound(names) { part, response in
+            if isServed, let reply = Reply(plain: host.bounded(response)), !reply.isError {
+                _ = self.keep(.success(reply), of: part)
+            } else {
+                isServed = false
+            }
+            waiting -= 1
+            guard waiting == 0 else { return }
+            let reply = self.refusal ?? (isServed ? self.joined : nil)
+            self.release()
+            if let reply { done(reply) } else { self.readEach(names, done: done) }
+        }
+    }
+
+    private func readEach(_ names: [ObjectName], done: @escaping (Reply) -> Void) {
+        let service = self.client.service
         let start = service.executor.beginReads()
-        if names.count > 1, service.host.usesBallots(in: names[0].bucket) { self.versions = [:] }
         self.runEach { reply in
             guard !reply.isError else { return done(reply) }
             self.reservation.bytes = reply.bytesExpected

@@ -32,6 +32,21 @@ struct ReadRoundTests {
         #expect(cluster.takeRequests().isEmpty)
     }
 
+    @Test(arguments: [1, 3])
+    func alsoServeAnMGET(nodes: Int) throws {
+        let cluster = try self.filledCluster(nodes: nodes)
+        #expect(try cluster.ask(cluster.connect(), ["MGET a b missing c a"]) == "*5 \(Self.values) $1 1")
+        #expect(cluster.takeRequests().isEmpty)
+    }
+
+    @Test(arguments: [1, 3, 5])
+    func leaveAnMGETOfOtherValuesToSingleReads(nodes: Int) throws {
+        let cluster = try self.filledCluster(nodes: nodes)
+        try cluster.ask(cluster.connect(), ["PEXPIRE b 100", "HSET h f v"])
+        try cluster.pass(.milliseconds(200))
+        try converse("MGET a b c -> *3 $1 1 $-1 $1 3\nMGET a h c -> *3 $1 1 $-1 $1 3", in: cluster)
+    }
+
     /// The partner misses the write, so only the second look at the local record can notice it.
     @Test func seeAWriteThatCompletesBeforeThePartnerLooks() throws {
         let cluster = try self.filledCluster()
