@@ -84,11 +84,12 @@ public struct ListedNames: Hashable, Sendable {
 
 /// Which objects an owner must include in its answer.
 public enum ListScope: Hashable, Sendable {
-    /// All objects, including deleted ones. This is the only scope before protocol version 4.
+    /// All objects, including deleted ones.
     case held
     /// All live objects. An owner may omit a key because it was deleted. If only some owners report a key, the
-    /// coordinator must therefore ask the others about it again.
-    case living
+    /// coordinator must therefore ask the others about it again. With a `count`, the owner examines only about that
+    /// many objects.
+    case living(count: Int? = nil)
     /// All objects in these groups of tokens, including deleted ones. The groups are in ascending order.
     case groups([ListPosition])
     /// No objects, but only the authors of the live ones. The range may include partitions that the receiver does not

@@ -144,7 +144,7 @@ extension Golden {
         let question = ListQuestion(
             from: position, last: Token(rawValue: .max), bucket: bucket, prefix: prefix)
         var living = question
-        living.scope = .living
+        living.scope = .living()
         var groups = question
         groups.scope = .groups([position, ListPosition(of: Token(rawValue: .max))])
         let all = ListRequest(bucket: nil, limit: 10)

@@ -9,7 +9,9 @@ extension RandomFrames {
         let tag = self.number()
         guard self.coin() else {
             let groups = Set((0..<self.below(5)).map { _ in self.position() }).sorted()
-            let scopes: [ListScope] = [.held, .living, .groups(groups), .authors(ring: self.number())]
+            let scopes: [ListScope] = [
+                .held, .living(), .living(count: 11), .groups(groups), .authors(ring: self.number()),
+            ]
             return .list(
                 tag: tag,
                 ListQuestion(

@@ -66,7 +66,8 @@ extension Node {
         self.now.instant.advanced(by: min(max(timeout, .milliseconds(1)), self.options.timeoutMost))
     }
 
-    /// Asks the owners to list their objects in the next range of the ring.
+    /// Asks the owners to list their live objects in the next range of the ring. An owner that has missed a delete still
+    /// lists the value, so the deletes of the others are not needed.
     mutating func listToClear(_ request: ClearRequest, _ operation: ClearOperation) {
         var operation = operation
         operation.waiting = []
@@ -91,7 +92,7 @@ extension Node {
         let tag = self.clears.insert(operation)
         let question = ListQuestion(
             from: request.from, last: last, bucket: request.bucket, prefix: request.prefix,
-            scope: request.isSurvey ? .authors(ring: self.ring.hash) : .held)
+            scope: request.isSurvey ? .authors(ring: self.ring.hash) : .living())
         for node in run.nodes where node != self.me { self.send(node, .list(tag: tag, question)) }
         if run.nodes.contains(self.me) { self.list(question, for: self.me, tag) }
     }

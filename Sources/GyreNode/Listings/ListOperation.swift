@@ -45,6 +45,9 @@ struct ListOperation {
     var names: [ByteBuffer] = []
     var bytes = 0
     var rounds = 0
+    /// The objects to examine for each name that the page lacks. It grows with each answer that is cut off, because
+    /// most objects may be expired, lack the prefix or belong to other buckets.
+    private(set) var objectsPerName = 1
     /// Owners that are excluded because they refused, were silent or became unreachable.
     var leftOut: [NodeID] = []
     /// The last token of the current round's range.
@@ -69,6 +72,11 @@ struct ListOperation {
 
     /// Whether the client's page is full.
     var isFull: Bool { self.names.count >= Int(self.request.limit) || self.bytes >= Self.bytesMax }
+
+    /// How many objects an owner should examine in the next round. The first leaf may have none after `position`.
+    var objectsToExamine: Int {
+        min((Int(self.request.limit) - self.names.count + 1) * self.objectsPerName, ListQuestion.entriesMax)
+    }
 
     /// Returns follow-up requests for the owners that omitted a key which another owner listed, because they may have
     /// omitted it as deleted.
@@ -115,6 +123,7 @@ struct ListOperation {
         self.pages = []
         if let bound {
             self.position = bound
+            self.objectsPerName = min(4 * self.objectsPerName, ListQuestion.entriesMax)
             return false
         }
         guard self.last.rawValue < .max else { return true }

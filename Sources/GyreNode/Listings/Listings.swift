@@ -73,9 +73,10 @@ extension Node {
         operation.pages = []
         operation.hasAskedAgain = false
         operation.roundEnds = self.now.instant.advanced(by: operation.roundTimeout)
+        let living = ListScope.living(count: self.hasAdoptedCurrent ? operation.objectsToExamine : nil)
         let question = ListQuestion(
             from: operation.position, last: run.last, bucket: operation.request.bucket,
-            prefix: operation.request.prefix, scope: operation.request.bucket == nil ? .held : .living)
+            prefix: operation.request.prefix, scope: operation.request.bucket == nil ? .held : living)
         self.ask(run.nodes.map { ($0, question) }, for: operation)
     }
 

@@ -43,17 +43,24 @@ extension Node {
         case .living, .authors:
             guard let bucket = question.bucket, self.options.trees.isOn else { break }
             return self.trees.buckets.runs(
-                of: bucket, from: question.from.first, through: question.last, leavesMax: Self.pageMax)
+                of: bucket, from: question.from.first, through: question.last, leavesMax: Self.pageSize(for: question))
         case .groups(let groups): return (groups.map { $0.first...$0.last }, nil)
         case .held: break
         }
         return ([question.from.first...question.last], nil)
     }
 
+    /// The number of objects to examine, and of Merkle leaves to read.
+    private static func pageSize(for question: ListQuestion) -> Int {
+        guard case .living(let count?) = question.scope else { return Self.pageMax }
+        return min(count, Self.pageMax)
+    }
+
     mutating func look(
-        _ question: ListQuestion, for node: NodeID, _ tag: UInt64, countMax: Int = Self.pageMax,
+        _ question: ListQuestion, for node: NodeID, _ tag: UInt64, countMax: Int? = nil,
         bytesMax: Int = Self.pageBytesMax
     ) {
+        let countMax = countMax ?? Self.pageSize(for: question)
         var (runs, next) = self.runs(for: question)
         if let gap = self.gaps.firstToken(in: question.from.first...question.last, self.trees.shape) {
             // List up to the gap. The coordinator then asks the other owners for the part that this node refuses.

@@ -44,7 +44,7 @@ extension ListedNames {
 /// (≤ 4,096) and a scope:
 ///
 /// - omitted: all, including deleted ones
-/// - 1 live objects
+/// - 1 live objects: optionally, a u16 number of objects to examine (1 to 4,096)
 /// - 2 all objects in the given groups of tokens: list (≤ 4,096) of positions, ascending
 /// - 3 the authors of the live objects: u64 hash of the ring
 extension ListQuestion {
@@ -64,7 +64,9 @@ extension ListQuestion {
         buffer.writeCounted(self.prefix)
         switch self.scope {
         case .held: break
-        case .living: buffer.writeInteger(Scope.living)
+        case .living(let count):
+            buffer.writeInteger(Scope.living)
+            if let count { buffer.writeInteger(UInt16(clamping: count)) }
         case .groups(let groups):
             buffer.writeInteger(Scope.groups)
             try buffer.writeCount(groups.count, countMax: Self.entriesMax)
@@ -88,7 +90,11 @@ extension ListQuestion {
     private static func readScope(_ buffer: inout ByteReader) throws(DecodeError) -> ListScope {
         guard buffer.readableBytes > 0 else { return .held }
         switch try buffer.readFixed(as: UInt8.self) {
-        case Scope.living: return .living
+        case Scope.living:
+            guard buffer.readableBytes > 0 else { return .living() }
+            let count = Int(try buffer.readFixed(as: UInt16.self))
+            guard (1...Self.entriesMax).contains(count) else { throw .invalid(field: "list count") }
+            return .living(count: count)
         case Scope.groups:
             let count = try buffer.readCount(countMax: Self.entriesMax, elementBytesMin: 8)
             var groups: [ListPosition] = []
