@@ -9,6 +9,9 @@ import NIOCore
 struct RecordScan {
     static let batchBytes = 32 << 20
     private static let batchObjectsMax = 100_000
+    private static let groupPartitionsMax = 16
+    private static let groupRecordsMax = 512
+    private static let groupBytesMax = 4 << 20
 
     private var indexes: IndexReader
     private let isChosen: (ObjectName, KeptObject) -> Bool
@@ -24,6 +27,21 @@ struct RecordScan {
     mutating func next() throws(BackupError) -> SelectedRecords? {
         if self.ready.isEmpty { try self.readAhead() }
         return self.ready.popLast()
+    }
+
+    /// Returns the next partitions, up to the one with which they reach the limits of a group. Returns nil after the last.
+    mutating func nextGroup() throws(BackupError) -> [SelectedRecords]? {
+        var group: [SelectedRecords] = []
+        var records = 0
+        var bytes = 0
+        while group.count < Self.groupPartitionsMax, records < Self.groupRecordsMax, bytes < Self.groupBytesMax,
+            let partition = try self.next()
+        {
+            group.append(partition)
+            records += partition.entries.count
+            bytes += partition.bytes
+        }
+        return group.isEmpty ? nil : group
     }
 
     private mutating func readAhead() throws(BackupError) {

@@ -67,7 +67,9 @@ final class PartitionCopy {
             let replaced = Set(differing)
             for name in self.stored.keys where replaced.contains(self.shape.leaf(of: name.token)) { self.remove(name) }
         }
-        for leaves in differing.runs {
+        // The empty leaves of an empty copy do not differ, and would split the partition into hundreds of requests.
+        let isEmpty = self.stored.isEmpty && self.known.isEmpty
+        for leaves in isEmpty && !differing.isEmpty ? [0..<MerkleShape.leavesPerPartition] : differing.runs {
             // If nothing is known yet, fetch all records in one disk pass. Otherwise fetch only the changes.
             if leaves.contains(where: { self.tree.leaf($0) != 0 }) || !self.known.isEmpty {
                 try await self.takeChanges(in: leaves, from: owner)

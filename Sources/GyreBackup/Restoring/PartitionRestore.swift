@@ -14,6 +14,7 @@ struct PartitionRestore: Sendable {
     let job: RestoreJob
     /// The records of the keys that the options select.
     let records: SelectedRecords
+    let report: SharedReport
 
     private var requests: RestoreRequests { self.job.requests }
     private var options: RestoreOptions { self.job.options }
@@ -26,6 +27,8 @@ struct PartitionRestore: Sendable {
         var wanted: [UInt64] = []
         /// The timestamp of the newer value that the restore replaces.
         var replaced: HybridTime?
+        /// The record of a key that has no value in the cluster.
+        var absence: Siblings?
     }
 
     /// The inputs of one pass over the keys, which either only compares them (`isDry`) or also writes them.
@@ -35,13 +38,16 @@ struct PartitionRestore: Sendable {
         /// The `Comparison.replaced` timestamps from the first pass. The second pass reuses them, because the notes'
         /// fingerprints depend on them.
         var replaced: [ObjectName: HybridTime] = [:]
+        /// The `Comparison.absence` records from the first pass. Such a key is not read again: a strict put checks that it
+        /// is still absent, and any other put merges with a concurrent write.
+        var absences: [ObjectName: Siblings] = [:]
     }
 
-    func run(_ report: inout RestoreReport) async throws {
+    func run() async throws {
         let selection = self.options.selection
         guard !self.options.picksKeys else {
             return try await self.restore(where: selection.has, Pass(isDry: self.options.isDry)) {
-                try report.add($0.outcome)
+                try self.report.add($0.outcome)
             }
         }
         let pages = try await NotePages(self.requests, partition: self.records.index.partition)
@@ -58,9 +64,10 @@ struct PartitionRestore: Sendable {
                 absent.remove(key.name)
                 notes[key.name]?.removeAll { !key.found.contains($0.fingerprint) }
             }
-            guard case .written = key.outcome, !self.options.isDry else { return try report.add(key.outcome) }
+            guard case .written = key.outcome, !self.options.isDry else { return try self.report.add(key.outcome) }
             differing.insert(key.name)
             second.replaced[key.name] = key.replaced
+            second.absences[key.name] = key.absence
             for fingerprint in key.wanted where !key.found.contains(fingerprint) {
                 notes[key.name, default: []].append(self.job.note(key.name, fingerprint))
             }
@@ -70,16 +77,16 @@ struct PartitionRestore: Sendable {
             (name, proofs, try await self.removal(of: name, provenBy: proofs))
         } done: { name, proofs, result in
             switch result {
-            case .success(true) where !self.job.backup.provesAbsence: report.spared += 1
+            case .success(true) where !self.job.backup.provesAbsence: try self.report.add(.spared)
             case .success(let isRemoved):
-                if isRemoved { report.removed += 1 }
+                if isRemoved { try self.report.add(.removed) }
                 notes[name]?.removeAll { proofs.contains($0) }
-            case .failure(let error): try report.add(.failed(name, error))
+            case .failure(let error): try self.report.add(.failed(name, error))
             }
         }
         guard !self.options.isDry else { return }
         try await pages.write(notes.values.joined())
-        try await self.restore(where: differing.contains, second) { try report.add($0.outcome) }
+        try await self.restore(where: differing.contains, second) { try self.report.add($0.outcome) }
     }
 
     // MARK: - Writing keys
@@ -91,9 +98,11 @@ struct PartitionRestore: Sendable {
             try await sideBySide(try self.records.records(of: batch)) { entry -> Comparison in
                 let kept = try entry.restorableSiblings()
                 let name = try self.options.into.map { try ObjectName(bucket: $0, key: entry.name.key) } ?? entry.name
+                // A repeated attempt must read the key, because the earlier one may have written it.
+                var known = pass.absences[name]
                 do {
                     return try await self.requests.repeatingAfterConflict {
-                        try await self.restore(entry.name, as: name, kept, pass)
+                        try await self.restore(entry.name, as: name, kept, pass, known: known.take())
                     }
                 } catch let error as GyreError {
                     return Comparison(name: name, outcome: .failed(name, error))
@@ -105,7 +114,7 @@ struct PartitionRestore: Sendable {
     }
 
     private func restore(
-        _ source: ObjectName, as name: ObjectName, _ kept: Siblings, _ pass: Pass
+        _ source: ObjectName, as name: ObjectName, _ kept: Siblings, _ pass: Pass, known: Siblings?
     ) async throws -> Comparison {
         let now = self.job.now
         var wanted = kept.versionsToRestore(at: now, showsOne: self.job.backup.showsOne(in: source.bucket))
@@ -113,13 +122,14 @@ struct PartitionRestore: Sendable {
         // Advancing the timestamp changes the fingerprint, so old notes cannot let a later restore remove the key.
         if self.options.picksKeys { wanted = wanted.map { $0.dated($0.time.next) } }
         let bytes = wanted.reduce(0) { $0 + $1.value.readableBytes }
-        let found = try await self.requests.read(name, expectedBytes: bytes)
+        let found = if let known { known } else { try await self.requests.read(name, expectedBytes: bytes) }
         let lostSegments = try await self.job.mend(found, of: name)
         var replaced = pass.replaced[name]
         func compared(_ outcome: RestoreReport.Outcome) -> Comparison {
             Comparison(
                 name: name, outcome: outcome, found: found.versions.map(RestoreNote.fingerprint),
-                wanted: wanted.map(RestoreNote.fingerprint), replaced: replaced)
+                wanted: wanted.map(RestoreNote.fingerprint), replaced: replaced,
+                absence: found.versions.isEmpty ? found : nil)
         }
         if RestoreRule.isSame(found.versions, as: wanted) {
             return compared(lostSegments == 0 ? .same : .incompleteList(name, lacking: lostSegments))

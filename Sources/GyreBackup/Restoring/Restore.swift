@@ -62,16 +62,7 @@ package struct Restore: Sendable {
             report.isRedisStrict = job.checkStrictness(status)
         }
         if !self.options.picksKeys { try await BucketRestore(job: job).run(&report) }
-        let selection = self.options.selection
-        let partitions = backup.partitions(of: selection)
-        var progress = BackupProgress(planned: partitions?.count ?? backup.layout.partitionCount)
-        var scan = backup.scan(partitions: partitions, at: min(backup.began, job.now)) { selection.has($0) }
-        while let records = try scan.next() {
-            try await PartitionRestore(job: job, records: records).run(&report)
-            progress.done += 1
-            progress.keys = report.all
-            self.meter.show(progress)
-        }
+        try await self.restoreKeys(job, &report)
         if !self.options.isWhole, report.all + report.removed == 0, report.setBuckets.isEmpty, report.failures.isEmpty {
             throw try backup.lack(of: self.options.selection)
         }
@@ -80,6 +71,25 @@ package struct Restore: Sendable {
         report.newerKeys.sort { ($1.shortfall, $0.name) < ($0.shortfall, $1.name) }
         isFinished = true
         return report
+    }
+
+    /// Restores small partitions concurrently, so that the nodes can commit many keys together.
+    private func restoreKeys(_ job: RestoreJob, _ report: inout RestoreReport) async throws {
+        let shared = SharedReport(report)
+        defer { report = shared.value }
+        let selection = self.options.selection
+        let partitions = job.backup.partitions(of: selection)
+        var progress = BackupProgress(planned: partitions?.count ?? job.backup.layout.partitionCount)
+        var scan = job.backup.scan(partitions: partitions, at: min(job.backup.began, job.now)) { selection.has($0) }
+        while let group = try scan.nextGroup() {
+            try await sideBySide(group) { records in
+                try await PartitionRestore(job: job, records: records, report: shared).run()
+            } done: { _ in
+                progress.done += 1
+                progress.keys = shared.value.all
+                self.meter.show(progress)
+            }
+        }
     }
 
     /// Verifies the data that the restore will read. Also returns the backup's users if they are to be restored.

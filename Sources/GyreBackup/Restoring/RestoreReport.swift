@@ -4,6 +4,7 @@ import GyreClient
 import GyreExecutor
 import GyreReports
 package import NIOCore
+import Synchronization
 
 /// The results of a restore.
 package struct RestoreReport: Sendable {
@@ -43,7 +44,7 @@ package struct RestoreReport: Sendable {
     package var isMassDeletion: Bool { self.removed > self.all }
 
     enum Outcome {
-        case written, same, expired
+        case written, same, expired, removed, spared
         case newer(NewerKey)
         case failed(ObjectName, GyreError)
     }
@@ -54,12 +55,26 @@ package struct RestoreReport: Sendable {
         case .written: self.written += 1
         case .same: self.same += 1
         case .expired: self.expired += 1
+        case .removed: self.removed += 1
+        case .spared: self.spared += 1
         case .failed(let name, let error): try self.failures.add(key: name, error)
         case .newer(let key):
             self.newer += 1
             if self.newerKeys.count < Self.newerKeysMax { self.newerKeys.append(key) }
         }
     }
+}
+
+/// The report to which concurrently restored partitions add their results.
+final class SharedReport: Sendable {
+    private let report: Mutex<RestoreReport>
+
+    init(_ report: RestoreReport) { self.report = Mutex(report) }
+
+    var value: RestoreReport { self.report.withLock { $0 } }
+
+    /// See `RestoreReport.add`.
+    func add(_ outcome: RestoreReport.Outcome) throws { try self.report.withLock { try $0.add(outcome) } }
 }
 
 /// A key that a restore left unchanged because it is newer in the cluster, with a summary of both values.
