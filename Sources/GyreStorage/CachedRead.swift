@@ -1,3 +1,4 @@
+import GyreBase
 import GyreCausality
 public import NIOCore
 
@@ -10,13 +11,23 @@ public enum CachedRead: Equatable, Sendable {
     /// The part of `record` that a read at `depth` returns.
     public init(_ record: ObjectRecord, depth: ReadDepth) {
         switch depth {
-        case .digest, .headDigest: self = .digest(record.digest)
+        case .digest: self = .digest(record.digest)
         case .record: self = .record(record.body, record.digest)
         case .tail(let mark): self = .record(record.tail(after: mark), record.digest)
-        case .head:
-            let head = Siblings.head(ofRecordBeginningWith: record.body, recordBytes: record.body.readableBytes)
-            self = .record(head ?? record.tail(after: .start), record.digest)
+        case .head, .headDigest:
+            if let head = Siblings.head(ofRecordBeginningWith: record.body, recordBytes: record.body.readableBytes) {
+                self.init(head: head, ofRecordWith: record.digest, depth: depth)
+            } else {
+                self = depth == .head ? .record(record.tail(after: .start), record.digest) : .digest(record.digest)
+            }
         }
+    }
+
+    /// The answer to a read at the depth `head` or `headDigest`. The stored digest cannot verify a record without its
+    /// value, so the answer has a hash of both. Replicas then differ if the head is damaged on one of them.
+    public init(head: ByteBuffer, ofRecordWith stored: RecordDigest, depth: ReadDepth) {
+        let digest = RecordDigest(rawValue: StableHash.xxh3(head, seed: stored.rawValue))
+        self = depth == .head ? .record(head, digest) : .digest(digest)
     }
 
     /// Returns nil if the outcome is not that of a successful read.

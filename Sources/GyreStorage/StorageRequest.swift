@@ -63,10 +63,11 @@ public enum ReadDepth: Hashable, Sendable {
     case record
     /// The record, but for a journal only the entries after the mark. A mark of another journal selects no entries.
     case tail(after: JournalMark)
-    /// Like `tail(after: .start)`, but if the record has a single plain value, the value may be omitted and the digest
-    /// unverified. Such a record must never be merged, stored or sent to another replica.
+    /// Like `tail(after: .start)`, but if the record has a single plain value, the value is omitted and the rest may be
+    /// unverified. The digest is then comparable only with that of another such read. Such a record must never be merged,
+    /// stored or sent to another replica.
     case head
-    /// Like `digest`, but the engine need not verify the digest against the record.
+    /// The digest that a read at the depth `head` returns.
     case headDigest
 }
 

@@ -296,6 +296,9 @@ public struct Collection: Equatable, Sendable {
     /// Whether any member has an expiry, past or future.
     public var hasExpiringMembers: Bool { self.ending > 0 }
 
+    /// Whether this is a hash that has fields, none of which expires.
+    public var hasPermanentFields: Bool { self.kind == .hash && self.ending == 0 && self.size > 0 }
+
     /// Whether there are members, and each of them has an expiry.
     var hasOnlyExpiringMembers: Bool { self.ending > 0 && self.ending == self.size }
 

@@ -59,6 +59,7 @@ extension Heads {
         if intent.has(.endsAlone) { dates.given = .zero }
         (dates.hasNumbers, dates.hasHidden) = (intent.has(.hasNumbers), intent.has(.hasHidden))
         dates.listsHidden = intent.has(.listsHidden)
+        dates.hasPermanentFields = intent.has(.hasPermanentFields)
         dates.isHyperLogLog = intent.has(.hyperLogLog)
         intent.set(.prepared)
         if !isSet || isRestore { controls.lifetime = dates }
@@ -96,6 +97,7 @@ extension Heads {
         if let found { members.hideNumbers(of: found) }
         intent.note(members)
         intent.set(.adds, if: members.hasNewMembers)
+        intent.set(.hasPermanentFields, if: members.hasPermanentFields)
         guard members.hasHidden else { return }
         value = members.encodedWithHidden
         if writtenKind == nil { metadata = Counter.ending(kind) }

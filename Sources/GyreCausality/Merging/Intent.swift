@@ -31,6 +31,8 @@ public struct Intent: Equatable, Sendable {
         case listsHidden = 2_048
         /// The string was computed from the one that was read, as by `APPEND`. It merges like a `SET`.
         case keepsOrigin = 4_096
+        /// The value is a hash that has fields, none of which expires.
+        case hasPermanentFields = 8_192
     }
 
     private var flags: UInt16 = 0

@@ -17,6 +17,8 @@ struct Lifetime {
     /// Whether the collection has `HiddenNumbers`, and each journal entry includes them for the members that it
     /// changes.
     var listsHidden = false
+    /// Whether the value is a hash that has fields, none of which expires.
+    var hasPermanentFields = false
 
     init(_ date: HybridTime) { (self.date, self.born, self.given) = (date, date, date) }
 
@@ -43,6 +45,7 @@ struct Lifetime {
         self.hasHidden = flags & 2 != 0
         self.isHyperLogLog = flags & 4 != 0
         self.listsHidden = flags & 8 != 0
+        self.hasPermanentFields = flags & 16 != 0
     }
 
     var encoded: ByteBuffer {
@@ -53,7 +56,8 @@ struct Lifetime {
 
     func encode(into writer: inout ByteWriter) {
         let numbers: UInt8 = (self.hasNumbers ? 1 : 0) | (self.hasHidden ? 2 : 0) | (self.listsHidden ? 8 : 0)
-        writer.writeInteger(self.isHyperLogLog ? numbers | 4 : numbers)
+        let contents: UInt8 = (self.isHyperLogLog ? 4 : 0) | (self.hasPermanentFields ? 16 : 0)
+        writer.writeInteger(numbers | contents)
         writer.writeInteger(self.date.rawValue)
         writer.writeInteger(self.born.rawValue)
         writer.writeInteger(self.given.rawValue)
@@ -74,6 +78,9 @@ extension Version {
 
     /// Whether the collection may have incremented members. A write that removes them must keep `HiddenNumbers`.
     public var mayHaveNumbers: Bool { Lifetime(self).hasNumbers }
+
+    /// Whether the writer has noted that this hash has fields, none of which expires. A join of siblings has no such note.
+    public var hasPermanentFields: Bool { Lifetime(self.metadata)?.hasPermanentFields ?? false }
 
     /// The original expiry of a retired version, and whether its value was dropped.
     var retirement: (expiry: UInt64, isStripped: Bool)? {

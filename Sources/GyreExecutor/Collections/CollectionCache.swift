@@ -100,10 +100,15 @@ final class CollectionCache {
         }
     }
 
-    /// Reads a key's metadata. A hash is then read in full, because only its fields show whether it still exists.
+    /// Whether `head` is that of a hash whose fields may all have expired, so that only they show whether it exists.
+    func needsFields(_ head: borrowing KeyState) -> Bool {
+        head.kind == .hash && !(self.store.showsOne(head.name) && head.stored?.version.hasPermanentFields == true)
+    }
+
+    /// Reads a key's metadata, and then the whole key if it `needsFields`.
     private func readHead(_ get: GetRequest, then: @escaping Reader) {
         self.readBareHead(get) { head in
-            guard case .success(let key) = head, key.kind == .hash else { return then(head) }
+            guard case .success(let key) = head, self.needsFields(key) else { return then(head) }
             var again = GetRequest(name: get.name)
             if self.store.usesBallots(in: get.name.bucket) {
                 // Read under the same lock, because a read without it could wait for the caller's own transaction. A

@@ -234,12 +234,12 @@ public final class Execution {
         get.waitsForLock = waits || self.way == .unlocked && self.executor.store.usesBallots(in: get.name.bucket)
         if let lock, get.headOnly, self.executor.store.usesBallots(in: get.name.bucket) {
             return self.executor.cache.readBareHead(get) { result in
-                guard case .success(let key) = result, key.kind == .hash else {
+                guard case .success(let key) = result, self.executor.cache.needsFields(key) else {
                     self.locks.append((place, lock))
                     return then(result)
                 }
-                // Only its fields show whether a hash exists. A lease allows only one read, and a read without a lock
-                // could wait for the lease, so release it and read the whole key.
+                // A lease allows only one read, and a read without a lock could wait for the lease, so release it and
+                // read the whole key.
                 self.executor.store.release(lock)
                 self.mode.remove(.headOnly)
                 self.read(place, waits: waits, then: then)

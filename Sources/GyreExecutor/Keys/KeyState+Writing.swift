@@ -209,6 +209,7 @@ extension KeyState {
         guard var members = self.members ?? self.stored.flatMap({ Collection($0.version) }) else { throw .corrupt }
         guard wholeBytesMax == .max || !self.hasManyChanges else { throw .deferred }
         members.see(self.context)
+        intent.set(.hasPermanentFields, if: members.hasPermanentFields)
         let removalTime = removalTime - min(removalTime, Self.expiredMargin)
         if byRules,
             try self.encodeLarge(

@@ -77,10 +77,10 @@ final class RecordCache: Sendable {
 
         private mutating func outcomeFromRecord(_ name: ObjectName, _ depth: ReadDepth) -> CachedRead? {
             switch depth {
-            case .digest, .headDigest:
+            case .digest:
                 return (self.slab.committedDigest(name) ?? self.large.record(name)?.digest).map(
                     CachedRead.digest)
-            case .record, .tail, .head:
+            case .record, .tail, .head, .headDigest:
                 guard let record = self.slab.record(name, isCommitted: true) ?? self.large.record(name),
                     record.startMissing(for: depth) == nil
                 else { return nil }

@@ -60,7 +60,7 @@ extension LevelDBEngine {
         else {
             return nil
         }
-        return depth == .head ? .record(head.body, head.digest) : .digest(head.digest)
+        return CachedRead(head: head.body, ofRecordWith: head.digest, depth: depth).outcome
     }
 
     /// The record at `place` without its value, read from its first block. The digest is not verified. Returns nil if the

@@ -146,7 +146,8 @@ extension Node {
             let current =
                 self.mayAnyBeCatchingUp && !route.isStrict ? self.currentPlaces(among: reachable, of: replicas) : nil
             var readOptions = self.readOptions(for: get)
-            readOptions.skipsValues = readOptions.checksExistence
+            // Only a second replica can show that a record without its value is intact.
+            readOptions.skipsValues = readOptions.checksExistence || get.headOnly && !get.isRaw && all.needed > 1
             self.beginGet(
                 GetOperation(
                     target: target, name: name, readOptions: readOptions,

@@ -14,8 +14,10 @@ extension Node {
         self.gets[index].readAt = self.now.wall
         if operation.strictRequest != nil { self.gets[index].promised = self.promiseToWriters(of: operation.name) }
         // Mark the get as hedged, so that it never asks an extra replica. That replica would resend a large journal
-        // (`isLoad`), or send a value that the caller does not need (`skipsValues`).
-        if operation.readOptions.isLoad || operation.readOptions.skipsValues { self.gets[index].hedged = true }
+        // (`isLoad`), or send a value that the caller does not need (`checksExistence`).
+        if operation.readOptions.isLoad || operation.readOptions.skipsValues && operation.readOptions.checksExistence {
+            self.gets[index].hedged = true
+        }
         self.traces.keep(self.gets.tag(index))
         self.readLocally(index)
         let partner = self.peers.quiet.isEmpty ? nil : self.promptPeer(among: operation.replicas.owners)
