@@ -4,7 +4,7 @@ public import GyreBase
 ///
 /// This is a pure state machine. Each input takes the time and a random number generator, and appends work for the
 /// shell to `effects`. It is not shared between threads. Sources: SWIM (Das, Gupta, Motivala, DSN 2002) and Lifeguard
-/// (Dadgar, Phillips, Currey, DSN-W 2018). docs/internals/membership.md explains the following differences.
+/// (Dadgar, Phillips, Currey, DSN-W 2018).
 ///
 /// Differences from SWIM:
 ///

@@ -1,7 +1,7 @@
 public import GyreBase
 public import NIOCore
 
-/// The encoding that preserves a partition's tree across a clean shutdown. It is frozen
+/// The encoding that preserves a partition's tree across a restart. It is frozen
 /// (docs/internals/storage-format.md). The fields are big-endian: version 0x01, Q (4 bytes), partition (4), fingerprint
 /// of the salt (8), form (1), leaves, XXH3 of all preceding bytes (8).
 ///

@@ -90,7 +90,7 @@ public enum NodeInput: Sendable {
 /// The node acknowledges a write (`reply` with `stored`, or `replicated` with `durable`) only while it handles a report
 /// from the local disk or a peer that the write is durable.
 ///
-/// It sends a coordinated update to other replicas only after the local disk has reported it durable or `staged`. A dot
+/// It sends a coordinated update to other replicas only after the local disk has reported it durable. A dot
 /// that another node has seen is therefore never lost while its author ID remains in use.
 public enum NodeEffect: Sendable {
     /// Answer a client.

@@ -20,7 +20,7 @@ struct ScenarioFile: Sendable, CustomTestStringConvertible {
 }
 
 @Suite struct Scenarios {
-    /// In CI, step 30 plays the scenarios with the release build.
+    /// In CI, the step `simulate-seeds` plays the scenarios with the release build.
     @Test(.enabled(if: TestSize.isLong))
     func comeOutAsWritten() throws {
         let files = try ScenarioFile.all()

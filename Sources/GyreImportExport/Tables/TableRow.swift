@@ -28,7 +28,7 @@ package struct TableError: Error, Equatable, CustomStringConvertible {
     }
 }
 
-/// One value of a key: a line of JSON Lines, or a row of CSV (docs/using/from-redis.md#json-lines-and-csv).
+/// One value of a key: a line of JSON Lines, or a row of CSV (docs/using/import-export.md#file-format).
 package struct TableRow: Sendable {
     /// The fields that may be in Base64.
     static let spelledNames = ["bucket", "key", "value", "content_type", "metadata"]

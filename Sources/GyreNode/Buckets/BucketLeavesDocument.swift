@@ -3,7 +3,7 @@ import GyreMerkle
 import GyreMessages
 public import NIOCore
 
-/// The document that preserves `BucketLeaves` across a clean shutdown. Its format is frozen
+/// The document that preserves `BucketLeaves` across a restart. Its format is frozen
 /// (docs/internals/storage-format.md).
 ///
 /// It records the root of each partition's Merkle tree, and is valid only for partitions whose root is unchanged at the

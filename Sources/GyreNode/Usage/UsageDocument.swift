@@ -5,7 +5,7 @@ import GyreMessages
 import GyreStorage
 import NIOCore
 
-/// The document that preserves a `UsageTable` across a clean shutdown. Its format is frozen
+/// The document that preserves a `UsageTable` across a restart. Its format is frozen
 /// (docs/internals/storage-format.md).
 ///
 /// It records the root of each partition's Merkle tree, and is valid only for partitions whose root is unchanged at the

@@ -47,8 +47,8 @@ struct PutCommand: AsyncParsableCommand {
     @Option(help: "Time to live, such as 30s or 7d.") var ttl: TimeText?
     @Flag(
         help: """
-            Write only if the key has no value. If several clients try concurrently, only one succeeds, unless \
-            fallback nodes are standing in for the key's owners.
+            Write only if the key has no value. If several clients try concurrently, only one succeeds. The \
+            write needs a majority of the key's owners.
             """)
     var ifAbsent = false
     @OptionGroup var cluster: ClusterOptions
