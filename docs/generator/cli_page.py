@@ -2,6 +2,7 @@
 
 import functools
 import re
+from collections import Counter
 from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import Any
@@ -10,7 +11,9 @@ from harness import gyre
 from markup import code_list, prose, table
 
 # An option that at least this many commands share is listed once, as a common option.
-SHARED_BY_MIN = 10
+COMMON_USES_MIN = 10
+# Any other option that at least this many commands share is described once, and these commands only name it.
+SHARED_USES_MIN = 3
 
 
 @dataclass(frozen=True)
@@ -19,6 +22,10 @@ class Argument:
     description: str
     is_positional: bool
     is_optional: bool
+
+    @property
+    def name(self) -> str:
+        return re.split("[,=]", self.syntax)[0]
 
 
 @dataclass
@@ -57,14 +64,25 @@ def argument_table(arguments: list[Argument]) -> str:
     return table(["Argument", "Description"], [(f"`{argument.syntax}`", argument.description) for argument in ordered])
 
 
-def section(command: Command, common: list[Argument]) -> str:
+def shared_options(uses: Counter[Argument]) -> list[Argument]:
+    """An option can have several descriptions. Only the most frequent one is shared, so that its name identifies it."""
+    by_name: dict[str, Argument] = {}
+    for argument, count in uses.most_common():
+        if SHARED_USES_MIN <= count < COMMON_USES_MIN:
+            by_name.setdefault(argument.name, argument)
+    return [by_name[name] for name in sorted(by_name)]
+
+
+def section(command: Command, common: list[Argument], shared: list[Argument]) -> str:
     own = [argument for argument in command.arguments if argument not in common]
     operands = [f"[{each.syntax}]" if each.is_optional else each.syntax for each in own if each.is_positional or not each.is_optional]
     paragraphs = [f"### {command.name}", prose(command.abstract)]
     if operands:
         paragraphs[1] += f"\nUsage: `{command.name} {' '.join(operands)}`"
-    if own:
-        paragraphs.append(argument_table(own))
+    if described := [argument for argument in own if argument not in shared]:
+        paragraphs.append(argument_table(described))
+    if names := [argument.name for argument in own if argument in shared]:
+        paragraphs.append(f"[Shared options](#shared-options): {code_list(names)}.")
     return "\n\n".join(paragraphs)
 
 
@@ -79,14 +97,16 @@ def exit_codes(discussion: str) -> str:
 def parts() -> dict[str, str]:
     root = gyre("--experimental-dump-help").json()["command"]
     commands = {command.name: command for command in parse_commands(root)}
-    uses = [argument for command in commands.values() for argument in command.arguments if not argument.is_positional]
-    common = [argument for argument in dict.fromkeys(uses) if uses.count(argument) >= SHARED_BY_MIN]
+    uses = Counter(argument for command in commands.values() for argument in command.arguments if not argument.is_positional)
+    common = [argument for argument, count in uses.items() if count >= COMMON_USES_MIN]
+    shared = shared_options(uses)
     serve = commands.pop("gyre serve")
     return {
         "common options": argument_table(common),
+        "shared options": argument_table(shared),
         "exit codes": exit_codes(root["discussion"]),
         "settings": argument_table([argument for argument in serve.arguments if argument not in common]),
-        "commands": "\n\n".join(section(command, common) for command in commands.values()),
+        "commands": "\n\n".join(section(command, common, shared) for command in commands.values()),
     }
 
 
