@@ -1,6 +1,8 @@
 """Runs the same load against several systems in alternating rounds, and reports the medians."""
 
+import contextlib
 import os
+import time
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
@@ -13,6 +15,16 @@ from .workload import Setup, rounded
 
 FILL_TIMEOUT_SECONDS = 600
 Sample = TypeVar("Sample")
+
+
+def process_cpu_seconds(pid: int) -> float:
+    """The processor time of a process, in nanosecond resolution, plus that of the children that it has waited for."""
+    # This is the clock ID that clock_getcpuclockid(3) returns on Linux. Python does not provide that function.
+    clock = (~pid << 3) | 2
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    # See proc_pid_stat(5): cutime and cstime.
+    child_ticks = int(fields[13]) + int(fields[14])
+    return time.clock_gettime(clock) + child_ticks / os.sysconf("SC_CLK_TCK")
 
 
 @dataclass(frozen=True)
@@ -32,17 +44,13 @@ class System:
     def cpu_seconds(self) -> float:
         """The processor time of the servers, including their child processes, which run scripts or rewrite files."""
         groups = {process.pid for process in self.processes}
-        ticks = 0
-        for path in Path("/proc").glob("[0-9]*/stat"):
-            try:
-                fields = path.read_text().rpartition(")")[2].split()
-            except (FileNotFoundError, ProcessLookupError):
-                # The process has exited since the directory was listed.
-                continue
-            # See proc_pid_stat(5): pgrp, then utime, stime, cutime and cstime.
-            if int(fields[2]) in groups:
-                ticks += sum(map(int, fields[11:15]))
-        return ticks / os.sysconf("SC_CLK_TCK")
+        seconds = 0.0
+        for pid in map(int, filter(str.isdigit, os.listdir("/proc"))):
+            # A process can exit after the directory has been listed.
+            with contextlib.suppress(OSError):
+                if os.getpgid(pid) in groups:
+                    seconds += process_cpu_seconds(pid)
+        return seconds
 
 
 @dataclass(frozen=True)
