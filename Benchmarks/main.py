@@ -32,6 +32,7 @@ def make_parser() -> argparse.ArgumentParser:
         "--peers", type=Path, default=ROOT / ".build/peers", metavar="DIR", help="the peers are in DIR/bin (default: .build/peers)"
     )
     parser.add_argument("--baseline", type=Path, metavar="GYRE", help="also measure this build, in applications, bulk-load and three-nodes")
+    parser.add_argument("--cases", nargs="+", metavar="CASE", help="measure only these rows of instructions")
     size = parser.add_argument_group("size (the defaults depend on the workload)")
     size.add_argument("--rounds", type=int, help="the number of rounds, where a measurement is repeated")
     size.add_argument("--seconds", type=float, help="the duration of a round")

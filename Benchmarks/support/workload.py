@@ -1,11 +1,13 @@
 """What a workload is given, and what it returns."""
 
 import argparse
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from typing import TypeVar
 
 # The first row is the header.
 Table = list[list[str]]
+Case = TypeVar("Case")
 
 
 @dataclass(frozen=True)
@@ -20,6 +22,16 @@ class Setup:
     keys: int
     # For options that belong to a single workload.
     options: argparse.Namespace
+
+    def select(self, cases: Sequence[Case], names_of: Callable[[Case], set[str]]) -> list[Case]:
+        """The cases that have one of the names in --cases, or all cases without that option."""
+        if not self.options.cases:
+            return list(cases)
+        wanted = set(self.options.cases)
+        known = {name for case in cases for name in names_of(case)}
+        if unknown := wanted - known:
+            raise SystemExit(f"no case is named {', '.join(sorted(unknown))}; choose from {', '.join(sorted(known))}")
+        return [case for case in cases if names_of(case) & wanted]
 
 
 @dataclass(frozen=True)

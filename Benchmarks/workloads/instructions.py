@@ -77,8 +77,6 @@ CASES = [
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     group = parser.add_argument_group("instructions")
-    names = [case.name for case in CASES]
-    group.add_argument("--cases", nargs="+", choices=names, default=names, metavar="CASE", help=f"any of {', '.join(names)}")
     group.add_argument("--profiles", type=Path, metavar="DIR", help="save the call graphs there, for callgrind_annotate")
 
 
@@ -136,7 +134,7 @@ def count_cases(rig: Rig, program: str, cases: list[Case], profiles: Path | None
 
 
 def measure(setup: Setup) -> Report:
-    cases = [case for case in CASES if case.name in setup.options.cases]
+    cases = setup.select(CASES, lambda case: {case.name})
     profiles: Path | None = setup.options.profiles
     if profiles:
         profiles.mkdir(parents=True, exist_ok=True)
