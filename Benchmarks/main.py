@@ -11,7 +11,7 @@ from support import pages
 from support.peers import PROGRAMS
 from support.rig import ROOT
 from support.workload import Setup, Workload
-from workloads import WORKLOADS, admission, instructions, tail_latency
+from workloads import WORKLOADS, admission, features, instructions, tail_latency
 
 # These options do not change what is measured, so the command below a table omits them.
 UNREPORTED_OPTIONS = {"workloads", "gyre", "peers", "baseline", "update", "slowest", "profiles"}
@@ -32,12 +32,13 @@ def make_parser() -> argparse.ArgumentParser:
         "--peers", type=Path, default=ROOT / ".build/peers", metavar="DIR", help="the peers are in DIR/bin (default: .build/peers)"
     )
     parser.add_argument("--baseline", type=Path, metavar="GYRE", help="also measure this build, in applications, bulk-load and three-nodes")
-    parser.add_argument("--cases", nargs="+", metavar="CASE", help="measure only these rows of instructions")
+    parser.add_argument("--cases", nargs="+", metavar="CASE", help="measure only these rows of features, instructions or limits")
     size = parser.add_argument_group("size (the defaults depend on the workload)")
     size.add_argument("--rounds", type=int, help="the number of rounds, where a measurement is repeated")
     size.add_argument("--seconds", type=float, help="the duration of a round")
     size.add_argument("--keys", type=int, help="the number of keys, or of members in the largest collection")
     admission.add_options(parser)
+    features.add_options(parser)
     instructions.add_options(parser)
     tail_latency.add_options(parser)
     return parser
@@ -68,15 +69,15 @@ def command_to_repeat(name: str, parser: argparse.ArgumentParser, options: argpa
     for option, value in vars(options).items():
         if option not in UNREPORTED_OPTIONS and value != parser.get_default(option):
             values = value if isinstance(value, list) else [value]
-            words += [f"--{option}", *map(str, values)]
+            words += ["--" + option.replace("_", "-"), *map(str, values)]
     return shlex.join(words)
 
 
 def main() -> None:
     parser = make_parser()
     options = parser.parse_args()
-    if any(size is not None and size <= 0 for size in (options.rounds, options.seconds, options.keys)):
-        parser.error("--rounds, --seconds and --keys must be positive")
+    if any(size is not None and size <= 0 for size in (options.rounds, options.seconds, options.keys, options.factor)):
+        parser.error("--rounds, --seconds, --keys and --factor must be positive")
     published = [name for name, workload in WORKLOADS.items() if workload.is_published]
     names = [name for word in options.workloads for name in (published if word == "all" else [word])]
     setups = {name: make_setup(WORKLOADS[name], options) for name in names}

@@ -9,8 +9,10 @@ from typing import Any, Literal, NamedTuple
 ROOT = Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "Tests"))
 
-from harness import Client, Cluster, Launcher, Node, is_error, until
+from harness import SECRET, Client, Cluster, Launcher, Node, is_error, until
+from harness import gyre as run_gyre
 from harness.aws_signature import Signer
+from harness.cli import environment
 from harness.faults import Faults
 from harness.open_loop import OpenLoop, Request
 from harness.process import Process
@@ -19,6 +21,7 @@ from harness.resp import Command
 
 __all__ = [
     "ROOT",
+    "SECRET",
     "Client",
     "Cluster",
     "Command",
@@ -34,8 +37,10 @@ __all__ = [
     "Result",
     "Rig",
     "Signer",
+    "environment",
     "is_error",
     "resp_ports",
+    "run_gyre",
     "until",
 ]
 

@@ -1,4 +1,4 @@
-"""The throughput of commands, by system, cluster size, protocol and collection size."""
+"""The throughput of commands, by system and cluster size."""
 
 from support.paired import GET, SET, Load, System, alternate, fill, print_against_baseline
 from support.peers import VALKEY_SYNC, start_valkey
@@ -96,23 +96,4 @@ def cluster_size(setup: Setup) -> Report:
             results = alternate(rig, [(system, load) for system in systems], setup)
             times = [result.cpu_microseconds for result in results]
             table.append([load.title, *map(rounded, times), f"{times[-1] / times[-2]:.2f}"])
-    return Report(table)
-
-
-def collections(setup: Setup) -> Report:
-    # Each command changes an existing member, so that the sizes stay as they are.
-    commands = {"HSET": "HSET {key} field:KEY VALUE20", "ZADD": "ZINCRBY {key} 1 member:KEY"}
-    table = [["Command", "16 members (ops/s)", f"{setup.keys:,} members (ops/s)", "Rate ratio"]]
-    with Rig() as rig:
-        gyre = System.of(rig.cluster(setup.gyre))
-        for name, command in commands.items():
-            loads = []
-            for size in 16, setup.keys:
-                load = Load(name, command.format(key=f"{name}-{size}"), keys=size)
-                rig.load(gyre.ports[:1], "|".join([load.commands.replace("KEY", "NEXT")] * 16), 600, keys=size, clients=1)
-                loads.append(load)
-            one_node = System(gyre.ports[:1], gyre.processes)
-            small, large = alternate(rig, [(one_node, load) for load in loads], setup)
-            ratio = large.per_second / small.per_second
-            table.append([f"`{command.split()[0]}`", rounded(small.per_second), rounded(large.per_second), f"{ratio:.2f}"])
     return Report(table)
