@@ -35,18 +35,20 @@ struct ProportionalWorkTests {
         #expect(pages.count <= 5)
     }
 
-    @Test(arguments: ["TTL h -> :-1", "EXISTS h -> :1", "TYPE h -> +hash"])
-    func theMetadataOfAHashNeedsItsFieldsOnlyIfOneExpires(line: String) throws {
+    /// The larger hash is stored as a journal.
+    @Test(arguments: ["TTL h -> :-1", "EXISTS h -> :1", "TYPE h -> +hash"], [1, 1_000])
+    func theMetadataOfAHashNeedsItsFieldsOnlyIfOneExpires(line: String, fields: Int) throws {
         let cluster = try RedisCluster.strict(nodes: 3)
+        let others = (0..<fields).map { "field\($0) value" }.joined(separator: " ")
         let changes = [
-            ("HSET h a 1 b 2", false), ("HEXPIRE h 100 FIELDS 1 a", true), ("HPERSIST h FIELDS 1 a", false),
+            ("HSET h a 1 \(others)", false), ("HEXPIRE h 100 FIELDS 1 a", true), ("HPERSIST h FIELDS 1 a", false),
         ]
         for (change, readsFields) in changes {
             try cluster.run(change, at: 1)
             try cluster.pass(.milliseconds(100))
             _ = cluster.takeRequests()
             try converse(line, in: cluster)
-            #expect(cluster.takeGets().contains { !$0.headOnly } == readsFields, "\(change)")
+            #expect(cluster.takeGets().contains { !$0.headOnly } == readsFields, "\(change.prefix(20))")
         }
     }
 

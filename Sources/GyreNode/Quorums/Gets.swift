@@ -284,6 +284,10 @@ extension Node {
         }
         if readOptions.headOnly { shown = shown.withoutValues() }
         guard hidesJournals else { return .found(record: shown.encoded) }
+        // Converting the journal would drop the note that spares the reader from loading the fields.
+        if readOptions.headOnly, summary.versionCount == 1, shown.versions[0].hasPermanentFields {
+            return .found(record: shown.heads().encoded)
+        }
         shown = shown.withoutJournals()
         return shown.hasJournal ? .failed(.corrupt) : .found(record: shown.encoded)
     }
