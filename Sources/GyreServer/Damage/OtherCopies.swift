@@ -19,7 +19,8 @@ struct RebuildObstacle {
 struct OtherCopies {
     /// The cluster's N; nil if no member that knows this node has answered.
     private(set) var replicas: Int?
-    private(set) var intact = 0
+    /// The names of the members whose stores are intact.
+    private(set) var intact: [String] = []
     /// The names of the members that do not answer.
     private(set) var silent: [String] = []
     /// The names of the members whose stores are damaged.
@@ -47,7 +48,7 @@ struct OtherCopies {
             } else if report?.damage.shortfall.isDisjoint(with: .damage) == false {
                 self.damaged.append(record.name)
             } else {
-                self.intact += 1
+                self.intact.append(record.name)
             }
         }
     }
@@ -84,14 +85,19 @@ struct OtherCopies {
         }
         let troubled = (self.lost + self.damaged).sorted()
         if !troubled.isEmpty {
-            return RebuildObstacle(
-                "the data on \(troubled.joined(separator: ", ")) is incomplete too", mayBeLastCopy: true)
+            var text = "the data on \(troubled.joined(separator: ", ")) is incomplete too"
+            if !self.intact.isEmpty {
+                text +=
+                    ". The intact copies on \(self.intact.sorted().joined(separator: ", ")) will be used, but they lack "
+                    + "any write that only the damaged nodes have acknowledged"
+            }
+            return RebuildObstacle(text, mayBeLastCopy: true)
         }
-        return self.intact == 0 ? RebuildObstacle("the cluster has no other node", mayBeLastCopy: true) : nil
+        return self.intact.isEmpty ? RebuildObstacle("the cluster has no other node", mayBeLastCopy: true) : nil
     }
 
     /// Whether an outdated store may be the best copy of some partition, because of the members that do not answer.
     var mayLackCopies: Bool {
-        self.replicas.map { self.intact + self.damaged.count == 0 || self.silent.count >= $0 - 1 } ?? true
+        self.replicas.map { self.intact.isEmpty && self.damaged.isEmpty || self.silent.count >= $0 - 1 } ?? true
     }
 }

@@ -57,7 +57,7 @@ struct StoreDecisions {
         }
         if var obstacle = await self.otherCopies(identity, note.addresses).obstacleToRebuild {
             if self.options.repairsItself, !obstacle.mayBeLastCopy {
-                obstacle.text += ". It continues by itself once that changes"
+                obstacle.text += ". It continues by itself once all other nodes are up and intact"
             }
             return obstacle
         }

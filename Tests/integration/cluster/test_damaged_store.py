@@ -268,3 +268,20 @@ def test_disks_that_are_rolled_back_during_a_full_outage_are_detected(cluster, c
         until(lambda: (nodes[0].data / "store.put-back-1").exists(), "the store is set aside")
     nodes.wait_until_healthy()
     assert nodes[0].client()("MGET", *keys) == keys
+
+
+def test_two_waiting_nodes_name_the_intact_one_and_recover_from_it(cluster):
+    nodes = cluster(3, **OPTIONS)
+    keys = write_keys(nodes[0], "kept", 100)
+    until(lambda: all(row["keys"] == len(keys) for row in nodes[0].json("status")["nodes"]), "every node has all keys")
+    nodes.kill()
+    for node in nodes[:2]:
+        for log in files_of(node, "log"):
+            log.unlink()
+        node.launch()
+    nodes[2].start()
+    problem(nodes[2], "n1 is waiting .* the data on n2 is incomplete too. The intact copies on n3 will be used")
+    problem(nodes[2], "n2 is waiting .* the data on n1 is incomplete too. The intact copies on n3 will be used")
+    nodes[2].gyre("repair", "--accept-loss", "--node-name", "n1")
+    nodes.wait_until_healthy()
+    assert nodes[1].client()("MGET", *keys) == keys
