@@ -29,6 +29,16 @@ def test_a_group_needs_only_a_quorum_of_its_owners(cluster):
     assert query(nodes[0]).status == 503
 
 
+def test_a_query_asks_the_third_owner_if_another_is_silent(cluster):
+    nodes = cluster(3)
+    expected = [f"s/{row:02}" for row in range(20)]
+    put_all(nodes[0], expected, query="&w=3")
+    for silent in nodes[1:]:
+        with silent.paused():
+            # The timeout ends before the node is declared down.
+            assert keys(nodes[:1], prefix="s/", timeout=2000) == expected
+
+
 def test_a_query_has_every_acknowledged_key_while_nodes_are_killed_and_one_joins(cluster):
     nodes = cluster(5)
     acknowledged = []

@@ -1,6 +1,7 @@
 """The command line of the previous release works with current nodes, and the current one with nodes of the previous release."""
 
 import pytest
+from harness import until
 from stores import check_every_type, wait_for_ballots, write_every_type
 
 pytestmark = pytest.mark.long
@@ -51,4 +52,23 @@ def test_client_takes_and_restores_a_backup(cluster, programs):
     assert (receipt["keys"], receipt["consistent"]) == (KEYS, True)
     assert node.client()("FLUSHALL") == "OK"
     node.gyre("restore", store, binary=client)
+    check_every_type(node.client())
+
+
+@pytest.mark.parametrize("asked", ["upgraded", "previous"])
+def test_a_mixed_cluster_is_backed_up_and_removes_a_dead_node(cluster, previous, asked):
+    nodes = cluster(5, partitions=8, binary=previous, strict_redis="on")
+    wait_for_ballots(nodes[0])
+    write_every_type(nodes[0].client())
+    nodes[0].gyre("repair", "--wait")
+    for node in nodes[:2]:
+        node.restart(binary=cluster.binary)
+        nodes.wait_until_healthy()
+    node = nodes[0] if asked == "upgraded" else nodes[2]
+    receipt = node.json("backup", cluster.directory / "backups", binary=cluster.binary)
+    assert (receipt["keys"], receipt["consistent"]) == (KEYS, True)
+
+    nodes[4].kill()
+    until(lambda: node.gyre("remove", "n5", "--force", binary=cluster.binary, code=None).code == 0, "the removal is accepted")
+    until(lambda: node.is_healthy(4), "the remaining nodes have rebuilt the replicas")
     check_every_type(node.client())
