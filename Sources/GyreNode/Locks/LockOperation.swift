@@ -13,6 +13,8 @@ struct LockTable: ~Copyable {
     /// The locks that this node has granted as an owner.
     var grants = LockGrantTable()
     var releasesOwed: [ReleaseOwed] = []
+    /// The requests of the parallel path that were withdrawn before their owners had answered.
+    var earlyWithdrawals: [ReleaseOwed] = []
     /// The earliest time at which this node grants locks, because it has forgotten the grants of its previous
     /// incarnation.
     let from: Instant
@@ -54,7 +56,7 @@ struct LockTable: ~Copyable {
     }
 }
 
-/// A release that could not be sent because the owner was disconnected.
+/// A release that could not be sent because the owner was disconnected, or that may have overtaken its request.
 struct ReleaseOwed {
     let node: NodeID
     let tag: UInt64

@@ -197,6 +197,7 @@ extension Node {
     /// Handles an owner's answer to a lock request: granted, queued or refused.
     mutating func onLockAnswer(from node: NodeID, _ tag: UInt64, _ answer: LockGrantTable.Answer) {
         self.stopTimer(.read, tag, at: node)
+        defer { self.settleEarlyWithdrawal(tag, at: node, isGranted: answer == .granted) }
         guard let index = self.locks.index(of: tag), self.awaitsGrant(index, from: node) else { return }
         switch answer {
         case .waits:
@@ -373,6 +374,9 @@ extension Node {
                 self.endGrant(tag, of: self.me, for: name)
             } else if self.peers.connected.contains(node) {
                 self.send(node, .lock(withdraws ? .withdraw(tag: tag, name: name) : .release(tag: tag, name: name)))
+                if self.locks[index].path == .parallel, self.awaitsGrant(index, from: node) {
+                    self.noteEarlyWithdrawal(tag, of: name, at: node)
+                }
             } else {
                 // The owner is disconnected but may still keep the grant, so release it on reconnection.
                 self.locks.releasesOwed.append(
@@ -407,6 +411,7 @@ extension Node {
         let now = self.now
         self.expireGrants()
         if !self.locks.releasesOwed.isEmpty { self.locks.releasesOwed.removeAll { now.instant >= $0.until } }
+        self.locks.earlyWithdrawals.removeAll { now.instant >= $0.until }
         self.found.removeAll(keepingCapacity: true)
         self.locks.indices(into: &self.found) { $0.isDue(at: now.instant) }
         let due = self.found

@@ -84,6 +84,7 @@ extension Node {
             if self.locks.index(of: tag) != nil {
                 return self.onLockedReadReply(from: node, tag, outcome)
             }
+            self.settleEarlyWithdrawal(tag, at: node, isGranted: true)
             if OperationKind(tag: tag) == .region { return self.onShipmentFetched(tag, outcome) }
             return self.onHealFetched(from: node, tag, outcome)
         }
