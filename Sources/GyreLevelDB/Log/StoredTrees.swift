@@ -7,9 +7,12 @@ extension LevelDB {
     private static let removalsMax = 16_384
 
     /// Reads the stored Merkle trees and resumes their log. Unreadable entries, and those in `excluded`, count as missing.
-    func storedTreeLog(_ trees: inout RecoveredTrees, excluding excluded: Set<ByteBuffer> = []) -> TreeLog? {
+    /// `marker` replaces an unreadable `NodeRecord.checkpoint`.
+    func storedTreeLog(
+        _ trees: inout RecoveredTrees, excluding excluded: Set<ByteBuffer> = [], marker: ByteBuffer? = nil
+    ) -> TreeLog? {
         TreeLog(recovering: &trees) { key in
-            try? self.value(key)
+            (try? self.value(key)) ?? (key == NodeRecord.checkpoint.key ? marker : nil)
         } records: { prefix, start in
             var records: TreeLog.Records = []
             try? self.scan(from: start) { key, value in

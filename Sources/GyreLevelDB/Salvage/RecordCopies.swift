@@ -1,48 +1,88 @@
+import GyreBase
 import GyreStorage
 import GyreSystem
 import NIOCore
 
-/// Files with copies of those node records that cannot be recomputed (docs/internals/damage.md#the-nodes-own-records).
+/// The file with copies of the node's own records (docs/internals/damage.md#the-nodes-own-records).
 ///
-/// A copy can be a second behind its record, so it is used only after an operator has accepted a loss.
+/// A copy can be behind its record. However, a lookup reaches a table only if the record has not been written since that
+/// table was made. A copy that is newer than a damaged table therefore has the very value that was lost with it.
 struct RecordCopies {
-    struct Copy {
-        /// The node's dot lease when the copy was written. A store with a lower one has lost later writes.
-        let ceiling: UInt64
-        let body: ByteBuffer
+    /// The records that operators change. They are copied soon after each change, for use after an accepted loss.
+    static let settings: [NodeRecord] = [.members, .buckets, .ring, .access, .regions, .strictness]
+    /// All records except those that the node recomputes or does not need.
+    static let records = NodeRecord.allCases.filter {
+        ![.unsynced, .liveBytes, .unsyncedMarker, .endings, .bucketLeaves, .usage, .scrub].contains($0)
     }
 
-    static let records: [NodeRecord] = [.members, .buckets, .ring, .access, .regions, .strictness]
+    /// The highest number of a table that existed before the records were read.
+    private var lastTable: UInt64 = 0
+    /// LevelDB's sequence number after a clean shutdown, or 0. It covers the tables that a compaction made afterward.
+    private var lastSequence: UInt64 = 0
+    /// A record that the store did not have is missing here too.
+    private(set) var bodies: [NodeRecord: ByteBuffer] = [:]
 
-    private let database: LevelDB
-
-    init(of database: LevelDB) { self.database = database }
-
-    /// Returns nil if the copy is missing or damaged.
-    func copy(of record: NodeRecord) -> Copy? {
-        guard let bytes = try? Files.read(self.path(record)), var body = try? record.body(ByteBuffer(bytes: bytes)),
-            let ceiling = body.readInteger(as: UInt64.self)
-        else { return nil }
-        return Copy(ceiling: ceiling, body: body)
+    /// Reads the file. If it is missing or damaged, there are no copies, and no table is covered.
+    static func read(in store: String) -> RecordCopies {
+        (try? Self(decoding: ByteBuffer(bytes: Files.read(Self.path(in: store)) ?? []))) ?? Self()
     }
 
-    /// Writes the copies that differ from their records. An unreadable record keeps its copy.
-    func update() throws(FileError) {
+    private init() {}
+
+    /// The node's dot lease when the copies were made. A store with a lower one has lost later writes.
+    var ceiling: UInt64 { self.bodies[.lease]?.peekInteger(as: UInt64.self) ?? 0 }
+
+    /// Whether the copies were made after the last write that a table of this manifest can contain.
+    func covers(_ table: UInt64, of manifest: Manifest) -> Bool {
+        table <= self.lastTable || manifest.lastSequence <= self.lastSequence
+    }
+
+    /// Writes the file again if the store has a new table, or a setting has changed. `lastTable` is the highest number
+    /// of a table, and `lastSequence` is 0 unless the store has received its last write.
+    static func update(from database: LevelDB, lastTable: UInt64, lastSequence: UInt64) throws(FileError) {
+        let old = Self.read(in: database.path)
+        var new = old
+        var isComplete = true
         for record in Self.records {
-            guard let body = self.storedBody(of: record), body != self.copy(of: record)?.body else { continue }
-            var contents = self.storedBody(of: .lease) ?? ByteBuffer(integer: UInt64(0))
-            contents.writeImmutableBuffer(body)
-            try AtomicFile.write(Array(record.value(contents).readableBytesView), to: self.path(record), mode: 0o600)
+            // An unreadable record keeps its copy, which is valid only for the earlier tables.
+            do { new.bodies[record] = try database.value(record.key).map(record.body) } catch { isComplete = false }
         }
+        if isComplete {
+            new.lastTable = lastTable
+            new.lastSequence = lastSequence
+        }
+        let hasNewSetting = Self.settings.contains { new.bodies[$0] != old.bodies[$0] }
+        guard hasNewSetting || new.lastTable != old.lastTable || new.lastSequence != old.lastSequence else { return }
+        try AtomicFile.write(Array(new.encoded.readableBytesView), to: Self.path(in: database.path), mode: 0o600)
     }
 
-    /// Returns nil if the record is absent or unreadable.
-    func storedBody(of record: NodeRecord) -> ByteBuffer? {
-        guard let value = try? self.database.value(record.key) else { return nil }
-        return try? record.body(value)
+    private static func path(in store: String) -> String { store + "/RECORDS" }
+
+    private var encoded: ByteBuffer {
+        var writer = ByteWriter()
+        writer.writeInteger(self.lastTable)
+        writer.writeInteger(self.lastSequence)
+        for record in Self.records {
+            guard let body = self.bodies[record] else { continue }
+            writer.writeInteger(record.rawValue)
+            writer.writeCounted(body)
+        }
+        let contents = writer.finish()
+        var file = ByteBuffer(integer: StableHash.xxh3(contents, seed: 0))
+        file.writeImmutableBuffer(contents)
+        return file
     }
 
-    private func path(_ record: NodeRecord) -> String {
-        "\(self.database.path)/RECORD-\(String(record.rawValue, radix: 16, uppercase: true))"
+    private init(decoding bytes: ByteBuffer) throws(DecodeError) {
+        var reader = ByteReader(bytes)
+        guard try reader.readFixed(as: UInt64.self) == reader.xxh3OfRest(seed: 0) else { throw .checksumMismatch }
+        self.lastTable = try reader.readFixed()
+        self.lastSequence = try reader.readFixed()
+        while reader.readableBytes > 0 {
+            guard let record = NodeRecord(rawValue: try reader.readFixed()) else {
+                throw .invalid(field: "node record")
+            }
+            self.bodies[record] = try reader.readCounted(bytesMax: Int(Int32.max))
+        }
     }
 }

@@ -25,7 +25,10 @@ struct SalvagePlan: Equatable {
 
     init() {}
 
-    mutating func remove(_ record: NodeRecord) { self.removals.append(Entry(key: record.key, value: ByteBuffer())) }
+    mutating func remove(_ record: NodeRecord) {
+        self.additions.removeAll { $0.key == record.key }
+        self.removals.append(Entry(key: record.key, value: ByteBuffer()))
+    }
 
     mutating func set(_ record: NodeRecord, to body: ByteBuffer) {
         self.additions.append(Entry(key: record.key, value: record.value(body)))

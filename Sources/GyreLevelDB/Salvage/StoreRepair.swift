@@ -70,12 +70,15 @@ struct StoreRepair {
         }
         if self.notes.has(.lostWrite) {
             try self.files(beforeGaps)
-            try self.write(try self.plan { survey throws(StoreRepairError) in try survey.makePlanForLostWrite() })
+            try self.write(
+                try self.plan(for: manifest) { survey throws(StoreRepairError) in try survey.makePlanForLostWrite() })
             try self.files { () throws(FileError) in try self.notes.remove(.lostWrite) }
             self.events.append(.lostLastWrite)
         }
         if self.notes.has(.keepOutdated) {
-            try self.write(try self.plan { survey throws(StoreRepairError) in try survey.makePlanForOutdatedStore() })
+            try self.write(
+                try self.plan(for: manifest) { survey throws(StoreRepairError) in try survey.makePlanForOutdatedStore()
+                })
             try self.files { () throws(FileError) in
                 try self.notes.remove(.behind)
                 try self.notes.remove(.keepOutdated)
@@ -157,8 +160,7 @@ struct StoreRepair {
     {
         var examined: Set<UInt64> = []
         var pending = candidates
-        var tables: [UInt64] = []
-        var ranges: [KeyRange] = []
+        var ranges: [UInt64: [KeyRange]] = [:]
         var plan: SalvagePlan?
         let engine = try self.open(acceptsLoss ? .skippingDamagedLog : .salvaging)
         // The survey reads other tables too, and may find more damage.
@@ -168,20 +170,19 @@ struct StoreRepair {
                 try self.files { () throws(FileError) in
                     try AtomicFile.write(patched.bytes, to: self.tablePath(table, ".patched"), mode: 0o644)
                 }
-                tables.append(table)
-                ranges += patched.lostRanges
+                ranges[table] = patched.lostRanges
             }
-            guard !tables.isEmpty || acceptsLoss else { return nil }
+            guard !ranges.isEmpty || acceptsLoss else { return nil }
             examined.formUnion(pending)
-            var survey = Survey(of: engine, lostRanges: ranges, acceptsLoss: acceptsLoss)
+            var survey = Survey(of: engine, manifest, lostRanges: ranges, acceptsLoss: acceptsLoss)
             plan = try survey.makePlan(number: number)
             pending = engine.database.damagedTables.subtracting(examined)
         } while !pending.isEmpty
         // A failed read of a table that is intact now may have hidden suspects from the survey.
-        guard engine.database.damagedTables.isSubset(of: tables) else {
+        guard engine.database.damagedTables.isSubset(of: ranges.keys) else {
             throw .failed(StorageFailure("the disk has failed to read a table that it can read at other times"))
         }
-        plan?.tables = tables
+        plan?.tables = ranges.keys.sorted()
         return plan
     }
 
@@ -269,10 +270,11 @@ struct StoreRepair {
     }
 
     /// Makes a plan for a store whose tables are intact.
-    private func plan(with make: (inout Survey) throws(StoreRepairError) -> SalvagePlan) throws(StoreRepairError)
+    private func plan(for manifest: Manifest, with make: (inout Survey) throws(StoreRepairError) -> SalvagePlan)
+        throws(StoreRepairError)
         -> SalvagePlan
     {
-        var survey = Survey(of: try self.open(.salvaging), lostRanges: [], acceptsLoss: false)
+        var survey = Survey(of: try self.open(.salvaging), manifest, lostRanges: [:], acceptsLoss: false)
         return try make(&survey)
     }
 }

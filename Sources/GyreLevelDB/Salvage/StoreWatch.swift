@@ -34,8 +34,8 @@ struct StoreWatch {
     private var deleted = DeletedFiles()
     private var filesDueAt: Int64 = 0
     private var hasAskedToReopen = false
-    /// The number of commits when the node's records were last copied.
-    private var copiedCommits: UInt64?
+    /// The number of commits and the newest table when the node's records were last copied.
+    private var copied: (commits: UInt64, table: UInt64)?
 
     init(_ engine: LevelDBEngine, in directory: DataDirectory?) {
         self.engine = engine
@@ -87,7 +87,15 @@ struct StoreWatch {
         _ = self.checkFiles(damaged: &damaged)
         // The next start reports a missing or malformed file.
         _ = try? self.directory?.identityFile.restore()
-        if isIntact, self.engine.options.flushesAtClose || self.database.hasLostLog { self.engine.emptyLog() }
+        guard isIntact, self.engine.options.flushesAtClose || self.database.hasLostLog else { return }
+        self.engine.emptyLog()
+        let manifests = ManifestFiles(store: self.database.path)
+        // After a failure, the earlier copies remain valid for the earlier tables.
+        guard let number = try? manifests.current(),
+            let manifest = try? manifests.read(ManifestFiles.manifestName(number))
+        else { return }
+        try? RecordCopies.update(
+            from: self.database, lastTable: manifest.tables.keys.max() ?? 0, lastSequence: manifest.lastSequence)
     }
 
     /// Checks that all files exist and have their sizes. Adds the tables that cannot be restored to `damaged`.
@@ -98,13 +106,14 @@ struct StoreWatch {
         where !self.deleted.keep(Manifest.fileName(number, ".ldb"), of: self.database.path) {
             damaged.insert(number)
         }
-        let tables = Set(self.database.tableSizes.keys.map { Manifest.fileName($0, ".ldb") })
+        let numbers = self.database.tableSizes.keys
+        let tables = Set(numbers.map { Manifest.fileName($0, ".ldb") })
         alarms += self.deleted.restore { $0.hasPrefix(ValueFiles.prefix) || tables.contains($0) }
         self.engine.counters.hasUnsavedFile.store(!self.deleted.isEmpty, ordering: .relaxed)
         if let directory = self.directory {
             let setAside = SetAside(in: directory.pinned.path)
             self.engine.counters.setAsideCount.store(setAside.numbers.count, ordering: .relaxed)
-            self.copyRecords()
+            self.copyRecords(lastTable: numbers.max() ?? 0)
         }
         let ended = Mailbox.clock
         self.filesDueAt = ended + max(Self.filesInterval, alarms.isEmpty ? (ended - began) * Self.restFactor : 0)
@@ -121,9 +130,11 @@ struct StoreWatch {
     }
 
     /// After a failure, for example on a full disk, the next check tries again.
-    private mutating func copyRecords() {
+    private mutating func copyRecords(lastTable: UInt64) {
         let commits = self.engine.counters.commits.load(ordering: .relaxed)
-        guard commits != self.copiedCommits, (try? RecordCopies(of: self.database).update()) != nil else { return }
-        self.copiedCommits = commits
+        guard commits != self.copied?.commits || lastTable != self.copied?.table,
+            (try? RecordCopies.update(from: self.database, lastTable: lastTable, lastSequence: 0)) != nil
+        else { return }
+        self.copied = (commits, lastTable)
     }
 }

@@ -11,29 +11,36 @@ import NIOCore
 struct Survey {
     /// With more suspects than this, the store is rebuilt instead.
     static let suspectBytesMax = 64 << 20
-    /// The records that the node recomputes or does not need.
-    private static let expendable: Set<NodeRecord> = [
-        .checkpoint, .unsynced, .liveBytes, .unsyncedMarker, .endings, .bucketLeaves, .usage, .scrub,
-    ]
 
     private let engine: LevelDBEngine
     private let ranges: [KeyRange]
     /// Whether an operator has settled for what is readable. Suspect objects and node records are then kept.
     private let acceptsLoss: Bool
+    private let copies: RecordCopies
+    /// Whether the copies are newer than all damaged tables that had node records.
+    private let areCopiesCurrent: Bool
+    /// The node records that were lost, and are taken from current copies.
+    private var restored: Set<NodeRecord> = []
     private var plan = SalvagePlan()
     private var removed: Set<ByteBuffer> = []
     private var suspectBytes = 0
 
-    init(of engine: LevelDBEngine, lostRanges: [KeyRange], acceptsLoss: Bool) {
+    /// `lostRanges` has the ranges of each damaged table in the manifest.
+    init(of engine: LevelDBEngine, _ manifest: Manifest, lostRanges: [UInt64: [KeyRange]], acceptsLoss: Bool) {
+        let copies = RecordCopies.read(in: engine.database.path)
         self.engine = engine
-        self.ranges = lostRanges
+        self.ranges = lostRanges.sorted { $0.key < $1.key }.flatMap(\.value)
         self.acceptsLoss = acceptsLoss
+        self.copies = copies
+        self.areCopiesCurrent = lostRanges.allSatisfy { table, ranges in
+            copies.covers(table, of: manifest) || !ranges.contains { $0.overlaps(.node) }
+        }
     }
 
     /// Returns the plan, without its tables. `number` is that of the salvage.
     mutating func makePlan(number: UInt32) throws(StoreRepairError) -> SalvagePlan {
         self.plan.number = number
-        try self.acceptsLoss ? self.restoreNodeRecords() : self.checkNodeRecords()
+        try self.acceptsLoss ? self.settleForCopies() : self.restoreNodeRecords()
         for range in self.ranges { try self.findSuspects(in: range) }
         if !self.acceptsLoss, self.hasLost(.transactions) { try self.checkTransactions() }
         var gaps = try self.storedGaps()
@@ -118,8 +125,9 @@ struct Survey {
         }
     }
 
-    /// The newest readable contents of a node record.
+    /// The newest contents of a node record that are readable or have been restored.
     private func lastBody(of record: NodeRecord) throws(StoreRepairError) -> ByteBuffer? {
+        if self.restored.contains(record) { return self.copies.bodies[record] }
         var body: ByteBuffer?
         try self.scan(from: Array(record.key.readableBytesView)) { key, value in
             if key == record.key { body = try? record.body(value) }
@@ -134,26 +142,31 @@ struct Survey {
 
     // MARK: - Suspects
 
-    /// Replaces the node's lost or outdated records by their copies, and removes the corrupt ones that have none.
+    /// Takes the node's lost records from their copies, if these are known to be current.
     private mutating func restoreNodeRecords() throws(StoreRepairError) {
-        let copies = RecordCopies(of: self.engine.database)
-        let ceiling = try self.lastBody(of: .lease)?.peekInteger(as: UInt64.self) ?? 0
+        for record in RecordCopies.records where try self.stored(record.key) == .damaged {
+            if self.areCopiesCurrent {
+                self.restored.insert(record)
+                self.plan.remove(record)
+                if let body = self.copies.bodies[record] { self.plan.set(record, to: body) }
+            } else if record != .checkpoint {
+                throw .unusable("a damaged table contained the node's own records")
+            }
+        }
+    }
+
+    /// Replaces lost or outdated settings by copies that may be behind, and removes the corrupt records without one.
+    private mutating func settleForCopies() throws(StoreRepairError) {
+        let isOutdated = try self.copies.ceiling > self.lastBody(of: .lease)?.peekInteger(as: UInt64.self) ?? 0
         for record in NodeRecord.allCases {
-            let isIntact = copies.storedBody(of: record) != nil
-            if let copy = copies.copy(of: record), !isIntact || copy.ceiling > ceiling {
-                self.plan.set(record, to: copy.body)
+            let isIntact = (try? self.engine.database.value(record.key).map(record.body)) != nil
+            if RecordCopies.settings.contains(record), let copy = self.copies.bodies[record], !isIntact || isOutdated {
+                self.plan.set(record, to: copy)
             } else if !isIntact {
                 let isInDamagedBlock = try self.stored(record.key) == .damaged
                 // An earlier version of the users could bring back a revoked permission.
                 if !isInDamagedBlock || record == .access { self.plan.remove(record) }
             }
-        }
-    }
-
-    private func checkNodeRecords() throws(StoreRepairError) {
-        for record in NodeRecord.allCases where !Self.expendable.contains(record) {
-            guard try self.stored(record.key) == .damaged else { continue }
-            throw .unusable("a damaged table contained the node's own records")
         }
     }
 
@@ -267,7 +280,10 @@ struct Survey {
     /// Whether the stored Merkle trees and their log still describe the store as it was before the damage.
     private func isTreeLogComplete() throws(StoreRepairError) -> Bool {
         var trees = RecoveredTrees()
-        guard let log = self.engine.database.storedTreeLog(&trees, excluding: self.removed) else { return false }
+        let marker = self.restored.contains(.checkpoint) ? self.copies.bodies[.checkpoint] : nil
+        let log = self.engine.database.storedTreeLog(
+            &trees, excluding: self.removed, marker: marker.map(NodeRecord.checkpoint.value))
+        guard let log else { return false }
         return try self.stored(log.nextKey) == .absent
     }
 

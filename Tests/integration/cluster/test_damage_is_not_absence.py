@@ -26,7 +26,8 @@ from store_damage import (
     wait_until_connected,
 )
 
-# The storage keys of two node records (docs/internals/storage-format.md#node-records).
+# The storage keys of three node records (docs/internals/storage-format.md#node-records).
+OWNER_RECORD = b"\x00\x03"
 RING_RECORD = b"\x00\x15"
 USERS_RECORD = b"\x00\x19"
 
@@ -159,43 +160,82 @@ def test_writes_that_a_power_failure_has_torn_on_all_nodes_need_no_operator(clus
     assert [path for node in nodes for path in node.data.glob("damaged-*")] == []
 
 
-def accept_loss_of(record, node, values, *, has_copies, advice="--accept-loss"):
-    """Damages the block with the latest version of a node record, and accepts the loss. Returns the values of other blocks."""
-    node.stop()
+def damage_record(record, node):
+    """Damages the block with the latest version of a node record. Returns the keys of the objects in that block."""
     table, offset, keys = [block for block in blocks(node.data) if record in block[2]][-1]
     flip_bit(table, offset + 20)
-    if not has_copies:
-        for copy in (node.data / "store").glob("RECORD-*"):
-            copy.unlink()
+    return object_names(keys)
+
+
+@pytest.mark.parametrize("count", [3, 5])
+@pytest.mark.parametrize("is_killed", [False, True], ids=["stopped", "killed"])
+def test_two_nodes_that_have_lost_their_own_records_heal_without_an_operator(cluster, count, is_killed):
+    nodes = cluster(count, partitions=16)
+    values = store(nodes, small_values(1000))
+    nodes[0].gyre("bucket", "set", "notes", "ttl=7d")
+    nodes.stop()
+    if is_killed:
+        nodes.start()
+        until(lambda: all(copied_table(node) >= int(files_of(node, "table")[-1].stem) for node in nodes[:2]), "the copies are new")
+        nodes.kill()
+    for node in nodes[:2]:
+        damage_record(OWNER_RECORD, node)
+    nodes.start()
+    assert_served(nodes, values)
+    for node in nodes[:2]:
+        assert (node.data / "damaged-1" / "plan").exists()
+        assert not (node.data / "damaged-1" / "store").exists()
+        assert "notes" in node.gyre("bucket", "list").stdout
+        assert node.client()("SET", node.name, "written") == "OK"
+
+
+def copied_table(node):
+    """The newest table that the copies of the node's records cover."""
+    return int.from_bytes((node.data / "store" / "RECORDS").read_bytes()[8:16])
+
+
+def accept_loss_of(record, node, values, copies, advice="--accept-loss"):
+    """Damages a node record, and accepts the loss. Returns the values of other blocks."""
+    path = node.data / "store" / "RECORDS"
+    if copies == "outdated":
+        until(lambda: path.exists() and (record != USERS_RECORD or b"ops" in path.read_bytes()), "the record is copied")
+        outdated = path.read_bytes()
+    node.stop()
+    lost = damage_record(record, node)
+    if copies == "outdated":
+        path.write_bytes(outdated)
+    elif copies == "damaged":
+        flip_bit(path, path.stat().st_size - 1)
     node.launch()
-    problem(node, f"n1 is waiting because its store is damaged.*{advice}")
+    # With current copies, the node starts by itself, and only the objects in the block are lost.
+    problem(node, "n1 has lost .*--accept-loss" if copies == "current" else f"n1 is waiting because its store is damaged.*{advice}")
     node.gyre("repair", "--accept-loss", admin=True)
     node.wait_until_ready()
-    return {key: value for key, value in values.items() if key not in object_names(keys)}
+    return {key: value for key, value in values.items() if key not in lost}
 
 
-@pytest.mark.parametrize("has_copies", [True, False], ids=["record", "record-and-copy"])
-def test_accepting_the_loss_of_the_users_leaves_the_node_locked(cluster, has_copies):
+@pytest.mark.parametrize("copies", ["current", "outdated", "damaged"])
+def test_accepting_the_loss_of_the_users_leaves_the_node_locked(cluster, copies):
     (node,) = nodes = cluster(1)
     values = store(nodes, small_values(100))
     node.require_login()
     advice = r"on its machine: gyre repair --accept-loss --node \S+/admin\.sock"
-    values = accept_loss_of(USERS_RECORD, node, values, has_copies=has_copies, advice=advice)
+    values = accept_loss_of(USERS_RECORD, node, values, copies, advice)
     nodes.wait_until_healthy()
     assert is_error(node.client()("GET", min(values)), "NOAUTH")
 
     node.restart()
     nodes.wait_until_healthy()
     assert is_error(node.client()("GET", min(values)), "NOAUTH")
-    if not has_copies:
+    if copies == "damaged":
         node.add_user("ops", "read:*")
     assert node.client("ops")("MGET", *values) == list(values.values())
 
 
-@pytest.mark.parametrize("has_copies", [True, False], ids=["record", "record-and-copy"])
-def test_a_node_serves_its_keys_after_the_loss_of_its_ring_is_accepted(cluster, has_copies):
+@pytest.mark.parametrize("copies", ["current", "outdated", "damaged"])
+def test_a_node_serves_its_keys_after_the_loss_of_its_ring_is_accepted(cluster, copies):
     (node,) = nodes = cluster(1)
-    values = accept_loss_of(RING_RECORD, node, store(nodes, small_values(100)), has_copies=has_copies)
+    values = accept_loss_of(RING_RECORD, node, store(nodes, small_values(100)), copies)
     nodes.wait_until_healthy(30)
     assert_served(nodes, values)
     assert node.client()("SET", "new", "value") == "OK"
