@@ -104,6 +104,12 @@ extension Node {
             nodes = Array(nodes.prefix(needed - 1))
         }
         let kept = kept.flatMap { nodes.contains($0) ? $0 : nil }
+        // If every member owns every partition, the run is the rest of the ring.
+        if nodes.count >= needed, self.ring.members.count == self.ring.ownersPerPartition,
+            self.includesCurrentOwner(nodes)
+        {
+            partition = self.options.partitionCount - 1
+        }
         while nodes.count >= needed, partition + 1 < self.options.partitionCount {
             let further = self.ownersToList(partition + 1, needed: needed, leftOut: leftOut)
             let both = nodes.filter { further.contains($0) }
@@ -238,10 +244,11 @@ extension Node {
             var merged = Siblings()
             var pages: UInt64 = 0
             while start < entries.count, entries[start].entry.name == name {
-                if let siblings = try? Siblings(encoded: entries[start].entry.record) {
-                    merged.merge(siblings)
-                } else {
-                    self.counters.malformedMessages += 1
+                // The owners usually agree, and a merge with the same record changes nothing.
+                if pages == 0 || entries[start].entry.record != entries[start - 1].entry.record {
+                    do { merged.merge(try Siblings(encoded: entries[start].entry.record)) } catch {
+                        self.counters.malformedMessages += 1
+                    }
                 }
                 pages |= 1 << UInt64(entries[start].page)
                 start += 1
