@@ -160,6 +160,7 @@ public struct ByteWriter: ~Copyable {
 
     /// Appends bytes.
     @inline(__always)
+    @inlinable
     public mutating func writeBytes(_ bytes: UnsafeRawBufferPointer) {
         guard let start = bytes.baseAddress, bytes.count > 0 else { return }
         self.reserveCapacity(minimumWritableBytes: bytes.count)
@@ -199,6 +200,17 @@ public struct ByteWriter: ~Copyable {
     public mutating func writeCounted(_ text: String) {
         var text = text
         text.withUTF8 { self.writeCounted(raw: UnsafeRawBufferPointer($0)) }
+    }
+
+    /// Replaces the bytes from `index` on by `count` others, which `convert` derives from them.
+    public mutating func replace(
+        from index: Int, count: Int, _ convert: (UnsafeRawBufferPointer, UnsafeMutableRawBufferPointer) -> Void
+    ) {
+        self.reserveCapacity(minimumWritableBytes: count)
+        let converted = UnsafeMutableRawBufferPointer(rebasing: self.memory[self.writerIndex...].prefix(count))
+        convert(UnsafeRawBufferPointer(rebasing: self.memory[index..<self.writerIndex]), converted)
+        self.moveWriterIndex(to: index)
+        self.writeBytes(UnsafeRawBufferPointer(converted))
     }
 
     /// Appends everything that was written to `other`.

@@ -15,10 +15,24 @@ public struct ContextToken: Hashable, Sendable {
     /// The context of `name` that covers `vector`.
     public init(_ vector: VersionVector, of name: ObjectName) {
         var writer = ByteWriter()
+        Self.write(vector, for: name.token, into: &writer)
+        self.bytes = writer.finish()
+    }
+
+    /// Appends the `text` of the context that covers `vector`. Unlike that property, this allocates no memory.
+    public static func writeText(of vector: VersionVector, for token: Token, into writer: inout ByteWriter) {
+        let start = writer.writerIndex
+        Self.write(vector, for: token, into: &writer)
+        writer.replace(from: start, count: Base64.length(ofEncoded: writer.writerIndex - start)) { bytes, text in
+            Base64.encode(bytes, Base64.safeAlphabet, into: text)
+        }
+    }
+
+    private static func write(_ vector: VersionVector, for token: Token, into writer: inout ByteWriter) {
+        let start = writer.writerIndex
         writer.writeInteger(UInt64(0))
         vector.encode(into: &writer)
-        writer.setInteger(writer.xxh3(from: Self.checksumBytes, seed: name.token.rawValue), at: 0)
-        self.bytes = writer.finish()
+        writer.setInteger(writer.xxh3(from: start + Self.checksumBytes, seed: token.rawValue), at: start)
     }
 
     /// Parses `text` or `base64`. Returns nil if the text is invalid. Whether it belongs to a key is checked when it is
@@ -61,19 +75,33 @@ enum Base64 {
     static let safeAlphabet = Self.letters + Array("-_".utf8)
     private static let letters = Array("ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789".utf8)
 
+    /// The number of characters for `count` bytes, without padding.
+    static func length(ofEncoded count: Int) -> Int { (count * 4 + 2) / 3 }
+
     /// The text of `bytes`, without padding.
     static func encode(_ bytes: ByteBuffer, _ alphabet: [UInt8]) -> String {
-        let count = (bytes.readableBytes * 4 + 2) / 3
-        return bytes.withUnsafeReadableBytes { bytes in
-            String(unsafeUninitializedCapacity: count) { text in
-                for index in 0..<count {
-                    let (first, skipped) = (index * 6).quotientAndRemainder(dividingBy: 8)
-                    let pair = Int(bytes[first]) << 8 | (first + 1 < bytes.count ? Int(bytes[first + 1]) : 0)
-                    text[index] = alphabet[pair >> (10 - skipped) & 63]
-                }
-                return count
+        let count = Self.length(ofEncoded: bytes.readableBytes)
+        return String(unsafeUninitializedCapacity: count) { text in
+            bytes.withUnsafeReadableBytes { Self.encode($0, alphabet, into: UnsafeMutableRawBufferPointer(text)) }
+            return count
+        }
+    }
+
+    /// Writes the text of `bytes`, without padding, to the start of `text`.
+    static func encode(_ bytes: UnsafeRawBufferPointer, _ alphabet: [UInt8], into text: UnsafeMutableRawBufferPointer) {
+        var end = 0
+        var bits: UInt32 = 0
+        var bitCount: UInt32 = 0
+        for byte in bytes {
+            bits = bits << 8 | UInt32(byte)
+            bitCount &+= 8
+            while bitCount >= 6 {
+                bitCount &-= 6
+                text[end] = alphabet[Int(bits &>> bitCount & 63)]
+                end &+= 1
             }
         }
+        if bitCount > 0 { text[end] = alphabet[Int(bits << (6 - bitCount) & 63)] }
     }
 
     /// Decodes `text` in either alphabet, with or without padding. Returns nil for an invalid character or invalid

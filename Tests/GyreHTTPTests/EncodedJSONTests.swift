@@ -1,4 +1,5 @@
 import GyreReports
+import NIOCore
 import Testing
 
 @Suite struct EncodedJSONTests {
@@ -7,12 +8,24 @@ import Testing
     func textIsEscapedAlikeAtEveryLength(count: Int) {
         let text = String(repeating: "a\"\\\n\r\t\u{1F}é€", count: count)
         let escaped = String(repeating: #"a\"\\\n\r\t\u001fé€"#, count: count)
-        var list = JSONList()
-        list.append(.text(text))
-        list.append(.null)
-        let isEqual =
-            JSONText.object([("k", list.json), ("n", .integer(1))]).line == "{\"k\":[\"\(escaped)\",null],\"n\":1}"
+        var list = JSONObjectList()
+        list.appendObject { $0.append("t", bytes: ByteBuffer(string: text)) }
+        list.appendObject { object in
+            object.append(fields: [("t", .text(text))])
+            object.append("n", raw: "null")
+        }
+        let line = JSONText.object([("k", list.finish()), ("n", .integer(1))]).line
+        let isEqual = line == #"{"k":[{"t":"\#(escaped)"},{"t":"\#(escaped)","n":null}],"n":1}"#
         #expect(isEqual)
+    }
+
+    @Test(arguments: [("\"", #"\""#), ("\\", #"\\"#), ("\u{0}", #"\u0000"#), ("\u{1F}", #"\u001f"#), ("é", "é")])
+    func aCharacterIsEscapedAtEveryPosition(character: String, escaped: String) {
+        for position in 0...40 {
+            let before = String(repeating: "a", count: position)
+            let after = String(repeating: " ", count: 40 - position)
+            #expect(JSONText.text(before + character + after).line == "\"\(before)\(escaped)\(after)\"")
+        }
     }
 
     @Test func longTextIsNotStoredEscaped() {

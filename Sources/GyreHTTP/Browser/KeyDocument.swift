@@ -97,21 +97,24 @@ struct KeyDocument {
     /// A page of members, in the order in which Redis clients receive them.
     private func members(of all: Collection, room: Int) -> [(String, JSONText)] {
         var texts = Excerpts(bytesMax: min(room / 2, self.limit(Self.memberBytesMax)))
-        var shown = JSONList()
+        var shown = JSONObjectList()
         let count = all.shownCount(at: self.now)
         let positions = (self.from..<self.from + self.limit(Self.membersMax)).clamped(to: 0..<count)
         if all.kind == .sorted {
             for one in all.ranking[positions] where texts.shownBytes < room {
-                shown.append(.object(texts.of("member", one.member) + [("score", .text(one.score.text))]))
+                shown.appendObject { member in
+                    texts.append("member", one.member, to: &member)
+                    member.append("score", raw: "\"\(one.score.text)\"")
+                }
             }
         } else if all.isLong {
             for element in self.longListElements where texts.shownBytes < room {
-                shown.append(.object(texts.of("value", element)))
+                shown.appendObject { texts.append("value", element, to: &$0) }
             }
-        } else if !all.hasExpiringMembers {
+        } else if !all.hasExpiringMembers, !self.isWhole {
             for position in positions where texts.shownBytes < room {
                 let member = all[position]
-                shown.append(.object(self.member(member.key, member.value, of: all, &texts)))
+                shown.appendObject { self.append(member.key, member.value, of: all, &texts, to: &$0) }
             }
         } else {
             // Positions count only unexpired fields, so the start of the page must be found by iterating from the first
@@ -123,24 +126,30 @@ struct KeyDocument {
                     return true
                 }
                 guard self.from + shown.count < count else { return false }
-                shown.append(.object(self.member(key, value, of: all, &texts)))
+                shown.appendObject { self.append(key, value, of: all, &texts, to: &$0) }
                 return shown.count < self.limit(Self.membersMax) && texts.shownBytes < room
             }
         }
         let next = self.from + shown.count
         return [
-            ("count", .integer(Int64(count))), ("members", shown.json),
+            ("count", .integer(Int64(count))), ("members", shown.finish()),
             ("next", next < count ? .integer(Int64(next)) : .null),
         ]
     }
 
-    private func member(
-        _ key: ByteBuffer, _ value: ByteBuffer, of all: Collection, _ texts: inout Excerpts
-    ) -> [(String, JSONText)] {
+    /// Appends the fields of one member.
+    private func append(
+        _ key: ByteBuffer, _ value: ByteBuffer, of all: borrowing Collection, _ texts: inout Excerpts,
+        to member: inout JSONObjectList
+    ) {
         switch all.kind {
-        case .set, .sorted: return texts.of("member", key)
-        case .list: return texts.of("value", value)
-        case .hash: return texts.of("field", key) + texts.of("value", value) + [("ttl_ms", self.ttl(all.end(of: key)))]
+        case .set, .sorted: texts.append("member", key, to: &member)
+        case .list: texts.append("value", value, to: &member)
+        case .hash:
+            texts.append("field", key, to: &member)
+            texts.append("value", value, to: &member)
+            let end = all.hasExpiringMembers ? all.end(of: key) : nil
+            member.append("ttl_ms", raw: end == nil ? "null" : self.ttl(end).line)
         case .stream:
             let words = entryFields(value)
             let end = texts.shownBytes + texts.bytesMax
@@ -148,10 +157,10 @@ struct KeyDocument {
             for pair in 0..<min(words.count / 2, self.limit(Self.membersMax)) where texts.shownBytes < end {
                 fields.append(.object(texts.of("field", words[2 * pair]) + texts.of("value", words[2 * pair + 1])))
             }
-            return [
+            member.append(fields: [
                 ("id", .text(EntryID(key: key).text)), ("count", .integer(Int64(words.count / 2))),
                 ("fields", .list(fields)),
-            ]
+            ])
         }
     }
 }
@@ -166,6 +175,13 @@ private struct Excerpts {
     private(set) var shownBytes = 0
 
     init(bytesMax: Int) { self.bytesMax = bytesMax }
+
+    /// Appends what `of` returns to the current object of `list`.
+    mutating func append(_ name: StaticString, _ bytes: ByteBuffer, to list: inout JSONObjectList) {
+        guard bytes.readableBytes <= self.bytesMax else { return list.append(fields: self.of(name.description, bytes)) }
+        self.shownBytes += bytes.readableBytes + Self.fieldBytes
+        list.append(name, bytes: bytes)
+    }
 
     /// Returns the field `name`. If the value is truncated, also returns the field `name_bytes` with its full length.
     ///
@@ -186,6 +202,6 @@ private struct Excerpts {
 
 extension JSONText {
     static func field(_ name: String, _ bytes: ByteBuffer) -> (String, JSONText) {
-        self.field(name, bytes: bytes.readableBytesView)
+        bytes.withUnsafeReadableBytes { self.field(name, bytes: $0.assumingMemoryBound(to: UInt8.self)) }
     }
 }

@@ -9,9 +9,10 @@ package struct EncodedJSON: Sendable {
         case text(String, Range<Int>)
     }
 
-    private static let chunkBytes = 64 << 10
-    private static let longTextBytes = 16 << 10
-    private static let hexDigits = Array("0123456789abcdef".utf8)
+    static let chunkBytes = 64 << 10
+    static let longTextBytes = 16 << 10
+    /// The escape sequences, indexed by character.
+    private static let escapes = (0...UInt8(ascii: "\\")).map(Self.escaped)
 
     private var closed: [Chunk] = []
     private var closedBytes = 0
@@ -45,17 +46,15 @@ package struct EncodedJSON: Sendable {
     }
 
     /// Like `append(raw:)`, but creates no `String`.
-    package mutating func append(literal text: StaticString) {
+    private mutating func append(literal text: StaticString) {
         self.open.append(contentsOf: UnsafeBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
     }
 
-    /// Appends a part of a string, escaped but without quotes. The bytes must be valid UTF-8.
-    package mutating func append(escaping bytes: UnsafeBufferPointer<UInt8>) { Self.escape(bytes, into: &self.open) }
-
-    /// Appends a part of a string, escaped but without quotes.
-    package mutating func append(escaping text: String) { Self.escape(text, 0..<text.utf8.count, into: &self.open) }
-
-    package mutating func reserveCapacity(_ bytes: Int) { self.open.reserveCapacity(min(bytes, Self.chunkBytes)) }
+    /// Appends bytes that are already encoded.
+    mutating func append(encoded bytes: [UInt8]) {
+        self.open += bytes
+        if self.open.count >= Self.chunkBytes { self.closeChunk() }
+    }
 
     /// Appends a value.
     package mutating func append(_ json: JSONText) {
@@ -121,59 +120,45 @@ package struct EncodedJSON: Sendable {
 
     private static func escape(_ text: String, _ range: Range<Int>, into out: inout [UInt8]) {
         var text = text
-        text.withUTF8 { Self.escape(UnsafeBufferPointer(rebasing: $0[range]), into: &out) }
+        text.withUTF8 { Self.escape(UnsafeBufferPointer(rebasing: $0[range])) { out.append(contentsOf: $0) } }
     }
 
-    private static func escape(_ bytes: UnsafeBufferPointer<UInt8>, into out: inout [UInt8]) {
+    /// Passes the escaped form of valid UTF-8 to `write`, in parts.
+    @inline(__always)
+    static func escape(_ bytes: UnsafeBufferPointer<UInt8>, write: (UnsafeBufferPointer<UInt8>) -> Void) {
         var start = 0
-        for index in bytes.indices {
-            let byte = bytes[index]
-            guard byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") else { continue }
-            if start < index { out.append(contentsOf: UnsafeBufferPointer(rebasing: bytes[start..<index])) }
-            Self.escape(byte, into: &out)
+        for index in Self.plainPrefixBytes(of: bytes)..<bytes.count where Self.needsEscape(bytes[index]) {
+            if start < index { write(UnsafeBufferPointer(rebasing: bytes[start..<index])) }
+            Self.escapes[Int(bytes[index])].withUnsafeBufferPointer(write)
             start = index + 1
         }
-        out.append(contentsOf: UnsafeBufferPointer(rebasing: bytes[start...]))
+        write(UnsafeBufferPointer(rebasing: bytes[start...]))
     }
 
-    private static func escape(_ byte: UInt8, into out: inout [UInt8]) {
-        out.append(UInt8(ascii: "\\"))
-        switch byte {
-        case UInt8(ascii: "\n"): out.append(UInt8(ascii: "n"))
-        case UInt8(ascii: "\r"): out.append(UInt8(ascii: "r"))
-        case UInt8(ascii: "\t"): out.append(UInt8(ascii: "t"))
-        case 0..<0x20:
-            out.append(UInt8(ascii: "u"))
-            out.append(UInt8(ascii: "0"))
-            out.append(UInt8(ascii: "0"))
-            out.append(Self.hexDigits[Int(byte >> 4)])
-            out.append(Self.hexDigits[Int(byte & 0xF)])
-        default: out.append(byte)
+    /// The length of a prefix that needs no escaping. It examines 16 bytes at a time.
+    private static func plainPrefixBytes(of bytes: UnsafeBufferPointer<UInt8>) -> Int {
+        var count = 0
+        while count + 16 <= bytes.count {
+            let block = UnsafeRawBufferPointer(bytes).loadUnaligned(fromByteOffset: count, as: SIMD16<UInt8>.self)
+            let mask = (block .< 0x20) .| (block .== UInt8(ascii: "\"")) .| (block .== UInt8(ascii: "\\"))
+            guard unsafeBitCast(mask, to: (UInt64, UInt64).self) == (0, 0) else { break }
+            count += 16
         }
-    }
-}
-
-/// A JSON array whose elements are encoded as they are appended. A `JSONText` tree of many small elements would take
-/// far more memory.
-package struct JSONList {
-    private var encoded = EncodedJSON()
-    /// The number of elements.
-    package private(set) var count = 0
-
-    /// An empty list.
-    package init() { self.encoded.append(raw: "[") }
-
-    /// Appends an element.
-    package mutating func append(_ element: JSONText) {
-        if self.count > 0 { self.encoded.append(raw: ",") }
-        self.encoded.append(element)
-        self.count += 1
+        return count
     }
 
-    /// The list so far.
-    package var json: JSONText {
-        var whole = self.encoded
-        whole.append(raw: "]")
-        return .encoded(whole)
+    @inline(__always)
+    private static func needsEscape(_ byte: UInt8) -> Bool {
+        byte < 0x20 || byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\")
+    }
+
+    private static func escaped(_ byte: UInt8) -> [UInt8] {
+        switch byte {
+        case UInt8(ascii: "\n"): Array("\\n".utf8)
+        case UInt8(ascii: "\r"): Array("\\r".utf8)
+        case UInt8(ascii: "\t"): Array("\\t".utf8)
+        case 0..<0x20: Array("\\u00\(byte >> 4)\(String(byte & 0xF, radix: 16))".utf8)
+        default: [UInt8(ascii: "\\"), byte]
+        }
     }
 }

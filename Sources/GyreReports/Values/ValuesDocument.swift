@@ -13,12 +13,12 @@ package struct ValuesDocument: Sendable {
     private static let sliceBytes = 48 << 10
     /// A sibling up to this size is encoded at once.
     private static let shortBytes = 1 << 10
-    private static let usualRowBytes = 512
+    private static let usualRowBytes = 384
 
     /// A part of the document. Slices of values are `ByteBufferView`s, because NIO copies a `ByteBuffer` slice that
     /// begins more than 16 MiB into its storage.
     private enum Piece {
-        case encoded(EncodedJSON)
+        case encoded(ByteBuffer)
         /// The fields of a sibling other than its value.
         case fields(Version)
         /// A slice of a value that consists of whole characters.
@@ -30,155 +30,167 @@ package struct ValuesDocument: Sendable {
     private var pieces: [Piece] = []
     private var piecesBytes = 0
     /// The text after the last of `pieces`.
-    private var open = EncodedJSON()
+    private var open = ByteBuffer()
     let now: WallTime
 
     /// Creates an empty document. `now` is the cluster's time, from which the remaining TTLs count.
     package init(at now: WallTime) { self.now = now }
 
     /// The memory that the document retains.
-    package var retainedBytes: Int { self.piecesBytes + self.open.storedBytes }
+    package var retainedBytes: Int { self.piecesBytes + self.open.readableBytes }
     package var pieceCount: Int { self.pieces.count + 1 }
 
     /// Appends one piece, which has a bounded size.
     package func write(piece index: Int, into buffer: inout ByteBuffer) {
-        var json = EncodedJSON()
+        var writer = ByteWriter(taking: &buffer)
         switch index < self.pieces.count ? self.pieces[index] : .encoded(self.open) {
-        case .encoded(let encoded): json = encoded
-        case .fields(let version): Self.append(fieldsOf: version, at: self.now, to: &json)
-        case .binary(let slice): json.append(raw: slice.withUnsafeBytes { base64($0) })
-        case .text(let slice): json.append(escaping: String(decoding: slice, as: UTF8.self))
+        case .encoded(let encoded): writer.writeImmutableBuffer(encoded)
+        case .fields(let version): Self.write(fieldsOf: version, at: self.now, into: &writer)
+        case .binary(let slice): writer.write(raw: slice.withUnsafeBytes { base64($0) })
+        case .text(let slice): slice.withUnsafeBytes { writer.write(escaping: $0) }
         }
-        for chunk in 0..<json.chunkCount { buffer.writeBytes(json.chunk(at: chunk)) }
+        buffer = writer.finish()
     }
 
     // MARK: - Building
 
     /// Appends punctuation.
-    package mutating func append(raw text: String) { self.open.append(raw: text) }
+    package mutating func append(raw text: String) { self.open.writeString(text) }
 
     /// Appends fields of an object, without the braces.
-    package mutating func append(fields: [(String, JSONText)]) { self.open.append(fields: fields) }
+    package mutating func append(fields: [(String, JSONText)]) {
+        self.append { _, writer in writer.write(fields: fields) }
+    }
 
     /// Appends the field `key`, or `key_base64`.
-    package mutating func append(key: ByteBuffer) { Self.append("key", key, to: &self.open) }
+    package mutating func append(key: ByteBuffer) { self.append { _, writer in writer.write(field: "key", key) } }
 
     package mutating func append(context: VersionVector, of name: ObjectName) {
-        self.open.append(literal: "\"context\":\"")
-        self.append(raw: ContextToken(context, of: name).text)
-        self.open.append(literal: "\"")
+        self.append { _, writer in Self.write(context: context, of: name.token, into: &writer) }
     }
 
     /// Appends the fields `context` and `siblings`. A collection has its `type` instead of `siblings`.
     package mutating func append(_ siblings: Siblings, of name: ObjectName) {
-        self.append(context: siblings.context, of: name)
-        if let kind = siblings.collectionKind {
-            return self.append(raw: ",\"type\":\"\(StoredCollection.Kind(kind).rawValue)\"")
-        }
-        self.open.append(literal: ",\"siblings\":[")
-        for (index, version) in siblings.versions.enumerated() {
-            self.open.append(literal: index == 0 ? "{" : ",{")
-            self.append(version)
-            self.open.append(literal: "}")
-        }
-        self.open.append(literal: "]")
-        if self.open.storedBytes >= Self.sliceBytes { self.close(before: []) }
+        self.append { document, writer in document.write(siblings, of: name.token, into: &writer) }
     }
 
     /// Appends the rows of a query as objects, separated by commas.
     package mutating func append(rows: [QueryAnswer.Row], of request: QueryRequest) throws(Failure) {
-        self.open.reserveCapacity(rows.count * Self.usualRowBytes)
-        for (index, row) in rows.enumerated() {
-            self.open.append(literal: index == 0 ? "{" : ",{")
-            self.append(key: row.key)
-            if let index = request.range.termIndex {
-                self.open.append(literal: ",\"term\":")
-                self.open.append(index.json(of: row.term))
+        try self.append { document, writer throws(Failure) in
+            writer.reserveCapacity(minimumWritableBytes: min(rows.count * Self.usualRowBytes, Self.sliceBytes))
+            for place in rows.indices {
+                writer.write(literal: place == 0 ? "{" : ",{")
+                try document.write(rows[place], of: request, into: &writer)
+                writer.write(literal: "}")
             }
-            if !request.keysOnly {
-                let (name, siblings) = try row.decoded(in: request.range.bucket)
-                self.open.append(literal: ",")
-                self.append(siblings, of: name)
-            }
-            self.open.append(literal: "}")
         }
     }
 
-    private mutating func append(_ version: Version) {
+    /// Lends the end of the document to `body`.
+    private mutating func append<Thrown>(_ body: (inout Self, inout ByteWriter) throws(Thrown) -> Void) throws(Thrown) {
+        var writer = ByteWriter(taking: &self.open)
+        try body(&self, &writer)
+        self.open = writer.finish()
+    }
+
+    /// Ends the current piece, and continues after the pieces in `next`.
+    private mutating func close(_ writer: inout ByteWriter, before next: [Piece]) {
+        let encoded = writer.finish()
+        writer = ByteWriter()
+        self.piecesBytes += encoded.readableBytes
+        self.pieces.append(.encoded(encoded))
+        self.pieces += next
+    }
+
+    // MARK: - Encoding
+
+    private mutating func write(_ row: QueryAnswer.Row, of request: QueryRequest, into writer: inout ByteWriter)
+        throws(Failure)
+    {
+        writer.write(field: "key", row.key)
+        if let index = request.range.termIndex {
+            writer.write(literal: ",")
+            writer.write(fields: [("term", index.json(of: row.term))])
+        }
+        guard !request.keysOnly else { return }
+        guard let siblings = try? Siblings(encoded: row.record) else { throw .unexpectedResponse }
+        writer.write(literal: ",")
+        self.write(siblings, of: Token(bucket: request.range.bucket, key: row.key), into: &writer)
+    }
+
+    private static func write(context: VersionVector, of token: Token, into writer: inout ByteWriter) {
+        writer.write(literal: "\"context\":\"")
+        ContextToken.writeText(of: context, for: token, into: &writer)
+        writer.write(literal: "\"")
+    }
+
+    private mutating func write(_ siblings: Siblings, of token: Token, into writer: inout ByteWriter) {
+        Self.write(context: siblings.context, of: token, into: &writer)
+        if let kind = siblings.collectionKind {
+            return writer.write(raw: ",\"type\":\"\(StoredCollection.Kind(kind).rawValue)\"")
+        }
+        writer.write(literal: ",\"siblings\":[")
+        for place in siblings.versions.indices {
+            writer.write(literal: place == 0 ? "{" : ",{")
+            self.write(siblings.versions[place], into: &writer)
+            writer.write(literal: "}")
+        }
+        writer.write(literal: "]")
+        if writer.writerIndex >= Self.sliceBytes { self.close(&writer, before: []) }
+    }
+
+    private mutating func write(_ version: Version, into writer: inout ByteWriter) {
         let bytes = version.value.readableBytes + version.metadata.encodedBytesMax
         guard bytes > Self.shortBytes else {
-            Self.append(fieldsOf: version, at: self.now, to: &self.open)
+            Self.write(fieldsOf: version, at: self.now, into: &writer)
             // The value of a collection is an internal encoding.
             guard version.collectionKind == nil else { return }
-            self.open.append(literal: ",")
-            return Self.append("value", version.value, to: &self.open)
+            writer.write(literal: ",")
+            return writer.write(field: "value", version.value)
         }
         self.piecesBytes += bytes
-        self.close(before: [.fields(version)])
+        self.close(&writer, before: [.fields(version)])
         guard version.collectionKind == nil else { return }
         let texts = Self.textSlices(of: version.value)
-        self.append(raw: texts == nil ? ",\"value_base64\":\"" : ",\"value\":\"")
-        self.close(before: texts?.map(Piece.text) ?? Self.binarySlices(of: version.value).map(Piece.binary))
-        self.open.append(literal: "\"")
+        writer.write(literal: texts == nil ? ",\"value_base64\":\"" : ",\"value\":\"")
+        self.close(&writer, before: texts?.map(Piece.text) ?? Self.binarySlices(of: version.value).map(Piece.binary))
+        writer.write(literal: "\"")
     }
 
-    private mutating func close(before next: [Piece]) {
-        self.piecesBytes += self.open.storedBytes
-        self.pieces.append(.encoded(self.open))
-        self.pieces += next
-        self.open = EncodedJSON()
-    }
-
-    /// Like `JSONText.field`, but without building a tree, because a page has thousands of such fields.
-    private static func append(_ name: StaticString, _ value: ByteBuffer, to json: inout EncodedJSON) {
-        json.append(literal: "\"")
-        json.append(literal: name)
-        value.withUnsafeReadableBytes { raw in
-            let bytes = raw.assumingMemoryBound(to: UInt8.self)
-            if (try? UTF8Span(validating: bytes.span)) != nil {
-                json.append(literal: "\":\"")
-                json.append(escaping: bytes)
-            } else {
-                json.append(literal: "_base64\":\"")
-                json.append(raw: base64(raw))
-            }
-        }
-        json.append(literal: "\"")
-    }
-
-    private static func append(fieldsOf version: Version, at now: WallTime, to json: inout EncodedJSON) {
-        json.append(literal: "\"vtag\":\"")
-        json.append(raw: version.vtag)
-        json.append(literal: "\",\"modified_ms\":")
-        json.append(raw: String(version.time.wall.milliseconds))
-        json.append(literal: ",\"ttl_ms\":")
+    private static func write(fieldsOf version: Version, at now: WallTime, into writer: inout ByteWriter) {
+        writer.write(literal: "\"vtag\":\"")
+        version.writeVtag(into: &writer)
+        writer.write(literal: "\",\"modified_ms\":")
+        writer.write(raw: String(version.time.wall.milliseconds))
+        writer.write(literal: ",\"ttl_ms\":")
         if let expiry = version.expiry?.milliseconds {
-            json.append(raw: String(expiry - min(expiry, now.milliseconds)))
+            writer.write(raw: String(expiry - min(expiry, now.milliseconds)))
         } else {
-            json.append(literal: "null")
+            writer.write(literal: "null")
         }
-        guard !version.metadata.isEmpty else {
-            return json.append(literal: ",\"content_type\":\"\",\"content_encoding\":null,\"metadata\":[]")
+        writer.write(literal: ",\"content_type\":\"")
+        var type = version.metadata.isEmpty ? "" : String(buffer: version.metadata.contentType)
+        type.withUTF8 { writer.write(escaping: UnsafeRawBufferPointer($0)) }
+        guard !version.metadata.isEmpty, !version.metadata.shownFields.isEmpty else {
+            return writer.write(literal: "\",\"content_encoding\":null,\"metadata\":[]")
         }
+        writer.write(literal: "\",")
+        writer.write(fields: Self.fields(of: version.metadata))
+    }
+
+    private static func fields(of metadata: VersionMetadata) -> [(String, JSONText)] {
         var encoding = JSONText.null
-        var metadata: [JSONText] = []
-        for field in version.metadata.shownFields where !field.isOfTerms {
+        var shown: [JSONText] = []
+        for field in metadata.shownFields where !field.isOfTerms {
             if field.name == MetadataField.encodingName {
                 encoding = .text(String(buffer: field.value))
             } else {
                 let name = JSONText.field("name", bytes: field.name.readableBytesView)
-                metadata.append(.object([name, JSONText.field("value", bytes: field.value.readableBytesView)]))
+                shown.append(.object([name, JSONText.field("value", bytes: field.value.readableBytesView)]))
             }
         }
-        json.append(literal: ",\"content_type\":\"")
-        json.append(escaping: String(buffer: version.metadata.contentType))
-        json.append(literal: "\",\"content_encoding\":")
-        json.append(encoding)
-        json.append(literal: ",\"metadata\":")
-        json.append(.list(metadata))
-        guard version.metadata.hasTerms else { return }
-        json.append(raw: ",\"indexes\":")
-        json.append(IndexTerms(version.metadata).json)
+        let terms = metadata.hasTerms ? [("indexes", IndexTerms(metadata).json)] : []
+        return [("content_encoding", encoding), ("metadata", .list(shown))] + terms
     }
 
     /// Splits a value between characters. Returns nil if it is not valid UTF-8.
@@ -209,7 +221,17 @@ package struct ValuesDocument: Sendable {
 
 extension Version {
     /// The tag of the version in HTTP, `node-counter`. This is the dot of its put, so it is unique within the key.
-    package var vtag: String { self.dot.node.description + "-" + String(self.dot.counter) }
+    package var vtag: String {
+        var writer = ByteWriter()
+        self.writeVtag(into: &writer)
+        return String(buffer: writer.finish())
+    }
+
+    fileprivate func writeVtag(into writer: inout ByteWriter) {
+        writer.write(raw: self.dot.node.description)
+        writer.write(literal: "-")
+        writer.write(raw: String(self.dot.counter))
+    }
 }
 
 extension MetadataField {

@@ -1,0 +1,43 @@
+import GyreBase
+import NIOCore
+
+/// Writes JSON without building a tree, for documents with thousands of short fields.
+extension ByteWriter {
+    /// Appends punctuation or a literal, which is not escaped.
+    @inline(__always)
+    mutating func write(literal text: StaticString) {
+        self.writeBytes(UnsafeRawBufferPointer(start: text.utf8Start, count: text.utf8CodeUnitCount))
+    }
+
+    /// Appends text that needs no escaping.
+    mutating func write(raw text: consuming String) { text.withUTF8 { self.writeBytes(UnsafeRawBufferPointer($0)) } }
+
+    /// Appends a part of a string, escaped but without quotes. The bytes must be valid UTF-8.
+    mutating func write(escaping bytes: UnsafeRawBufferPointer) {
+        EncodedJSON.escape(bytes.assumingMemoryBound(to: UInt8.self)) { self.writeBytes(UnsafeRawBufferPointer($0)) }
+    }
+
+    /// Like `JSONText.field(_:bytes:)`.
+    mutating func write(field name: StaticString, _ value: ByteBuffer) {
+        self.write(literal: "\"")
+        self.write(literal: name)
+        value.withUnsafeReadableBytes { bytes in
+            let text = bytes.assumingMemoryBound(to: UInt8.self)
+            if (try? UTF8Span(validating: text.span)) != nil {
+                self.write(literal: "\":\"")
+                self.write(escaping: bytes)
+            } else {
+                self.write(literal: "_base64\":\"")
+                self.write(raw: base64(bytes))
+            }
+        }
+        self.write(literal: "\"")
+    }
+
+    /// Appends the fields of an object, without the braces.
+    mutating func write(fields: [(String, JSONText)]) {
+        var json = EncodedJSON()
+        json.append(fields: fields)
+        for index in 0..<json.chunkCount { json.chunk(at: index).withUnsafeBytes { self.writeBytes($0) } }
+    }
+}
