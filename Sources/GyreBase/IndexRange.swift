@@ -92,19 +92,35 @@ public struct IndexRange: Hashable, Sendable {
     }
 }
 
-/// An entry of a sorted index. It only makes its object a candidate for a query.
+/// An entry of a sorted index. It makes its object a candidate for a query.
 public struct IndexEntry: Hashable, Sendable {
     /// The size classes of records: 1 KiB to 4 GiB.
     public static let sizeClasses: ClosedRange<UInt8> = 10...32
+    /// The entry for the key of a record up to this size contains a copy of the record.
+    public static let recordBytesMax = 1 << 10
 
     public let position: ByteBuffer
     /// The record has at most 2 to the power of this many bytes. A query thereby knows the memory that a read needs.
     public let sizeClass: UInt8
+    /// The hash of the copy of the record; 0 if the entry has none.
+    public let digest: UInt64
+    /// The copy of the record; nil if the entry has none, or if an owner has sent only its digest.
+    public let record: ByteBuffer?
 
-    /// An invalid `sizeClass` is replaced by the nearest valid one.
-    public init(position: ByteBuffer, sizeClass: UInt8) {
+    /// An entry without a copy. An invalid `sizeClass` is replaced by the nearest valid one.
+    public init(position: ByteBuffer, sizeClass: UInt8, digest: UInt64 = 0) {
         self.position = position
         self.sizeClass = min(max(sizeClass, Self.sizeClasses.lowerBound), Self.sizeClasses.upperBound)
+        self.digest = digest
+        self.record = nil
+    }
+
+    /// An entry with a copy of a record that has at most `recordBytesMax` bytes.
+    public init(position: consuming ByteBuffer, record: consuming ByteBuffer) {
+        self.position = position
+        self.sizeClass = Self.sizeClasses.lowerBound
+        self.digest = StableHash.xxh3(record)
+        self.record = record
     }
 }
 
@@ -120,6 +136,13 @@ public struct IndexPage: Hashable, Sendable {
     public init(entries: [IndexEntry], isCutOff: Bool) {
         self.entries = entries
         self.isCutOff = isCutOff
+    }
+
+    /// Removes the copies of records, and their digests unless `keepsDigests` is true.
+    public mutating func dropRecords(keepsDigests: Bool) {
+        self.entries = self.entries.map {
+            IndexEntry(position: $0.position, sizeClass: $0.sizeClass, digest: keepsDigests ? $0.digest : 0)
+        }
     }
 }
 

@@ -132,6 +132,8 @@ public enum NodeRecord: UInt8, Sendable, CaseIterable {
     case unsyncedMarker = 0x09
     /// The number of transaction records: 8 bytes, big-endian. It shows a salvage whether any of them is lost.
     case transactionCount = 0x0A
+    /// A number that each salvage draws anew: 4 bytes. Only index entries with this number have valid copies of records.
+    case entryEpoch = 0x0B
     /// The last known member records.
     case members = 0x11
     /// The properties of the buckets.

@@ -6,7 +6,7 @@ public import NIOCore
 ///
 /// A live record has an entry for each term of each stored version, and in an ordered bucket also one for its key. The
 /// storage key of an entry consists of the table, the bucket and the name of the index, each with a length byte, and the
-/// position. Its value is the size class.
+/// position. The entry for the key of a small record contains a copy of that record.
 public enum SortedIndex {
     /// An entry, and the name of the index that has it.
     public struct Entry: Hashable, Sendable {
@@ -20,27 +20,41 @@ public enum SortedIndex {
         name.isOrdered || record.mayHaveIndexedMetadata && Siblings.hasTerms(record.body)
     }
 
-    /// The entries of a stored record. The key of a corrupt record has one, so that a query reads and heals it.
-    public static func entries(of name: ObjectName, _ stored: StoredRecord) -> Set<Entry> {
+    /// The entry for the key of a stored record. A corrupt record has one, so that a query reads and heals it.
+    public static func keyEntry(of name: ObjectName, _ stored: StoredRecord) -> IndexEntry? {
+        guard name.isOrdered else { return nil }
         switch stored {
-        case .absent: return []
-        case .corrupt: return Self.keyEntries(of: name, sizeClass: 0)
+        case .absent: return nil
+        case .corrupt: return IndexEntry(position: name.key, sizeClass: 0)
         case .present(let record):
-            let footprint = Footprint(record)
-            guard footprint.isLive else { return [] }
-            let sizeClass = UInt8(UInt32.bitWidth - (footprint.bytes - 1).leadingZeroBitCount)
-            var entries = Self.keyEntries(of: name, sizeClass: sizeClass)
-            guard Siblings.hasTerms(record.body), let siblings = try? Siblings(encoded: record.body) else {
-                return entries
+            guard let sizeClass = Self.sizeClass(of: record) else { return nil }
+            // A stored journal may be only the tail of its collection.
+            guard record.body.readableBytes <= IndexEntry.recordBytesMax, !Siblings.isJournal(record.body) else {
+                return IndexEntry(position: name.key, sizeClass: sizeClass)
             }
-            for index in siblings.versions.flatMap({ IndexTerms($0.metadata).indexes }) {
-                for term in index.terms {
-                    let entry = IndexEntry(position: index.name.position(of: term, key: name.key), sizeClass: sizeClass)
-                    entries.insert(Entry(index: index.name.bytes, entry: entry))
-                }
-            }
-            return entries
+            return IndexEntry(position: name.key, record: record.body)
         }
+    }
+
+    /// The entries for the terms of a stored record.
+    public static func termEntries(of name: ObjectName, _ stored: StoredRecord) -> Set<Entry> {
+        guard case .present(let record) = stored, Siblings.hasTerms(record.body),
+            let sizeClass = Self.sizeClass(of: record), let siblings = try? Siblings(encoded: record.body)
+        else { return [] }
+        var entries: Set<Entry> = []
+        for index in siblings.versions.flatMap({ IndexTerms($0.metadata).indexes }) {
+            for term in index.terms {
+                let entry = IndexEntry(position: index.name.position(of: term, key: name.key), sizeClass: sizeClass)
+                entries.insert(Entry(index: index.name.bytes, entry: entry))
+            }
+        }
+        return entries
+    }
+
+    /// All entries of a stored record.
+    public static func entries(of name: ObjectName, _ stored: StoredRecord) -> [Entry] {
+        let key = Self.keyEntry(of: name, stored).map { [Entry(index: IndexRange.keyIndex, entry: $0)] }
+        return (key ?? []) + Self.termEntries(of: name, stored)
     }
 
     /// The storage key of a position in an index.
@@ -55,8 +69,9 @@ public enum SortedIndex {
         return writer.finish()
     }
 
-    private static func keyEntries(of name: ObjectName, sizeClass: UInt8) -> Set<Entry> {
-        guard name.isOrdered else { return [] }
-        return [Entry(index: IndexRange.keyIndex, entry: IndexEntry(position: name.key, sizeClass: sizeClass))]
+    /// Returns nil for a record that is not live.
+    private static func sizeClass(of record: ObjectRecord) -> UInt8? {
+        let footprint = Footprint(record)
+        return footprint.isLive ? UInt8(UInt32.bitWidth - (footprint.bytes - 1).leadingZeroBitCount) : nil
     }
 }

@@ -269,6 +269,10 @@ public enum StorageRequest: Sendable {
 }
 
 /// Queries over a batch. They are defined here because another module would copy each request to inspect it.
+extension StorageRequest {
+    public var isIndexScan: Bool { if case .index = self { true } else { false } }
+}
+
 extension [StorageRequest] {
     /// The number of read-only requests.
     public var readCount: Int { self.indices.count { self[$0].isRead } }

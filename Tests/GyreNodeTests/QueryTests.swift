@@ -16,12 +16,17 @@ struct QueryTests {
     }
 
     /// Stores a key on some owners only, as if the others had missed the write.
-    private func store(_ key: String, on owners: [Int], value: String = "v", isDeleted: Bool = false) throws {
+    private func store(
+        _ key: String, on owners: [Int], value: String = "v", counter: UInt64 = 1, ttl: UInt64? = nil,
+        isDeleted: Bool = false
+    ) throws {
         let name = try ObjectName(bucket: Self.bucket, key: ByteBuffer(string: key))
         var siblings = Siblings()
         let version = Version(
-            dot: Dot(node: NodeID(rawValue: 77), counter: 1), time: HybridTime(wall: self.cluster.now.wall, logical: 0),
-            expiry: nil, metadata: .none, value: ByteBuffer(string: value))
+            dot: Dot(node: NodeID(rawValue: 77), counter: counter),
+            time: HybridTime(wall: self.cluster.now.wall, logical: 0),
+            expiry: ttl.map { WallTime(milliseconds: self.cluster.now.wall.milliseconds + $0) }, metadata: .none,
+            value: ByteBuffer(string: value))
         siblings.put(version, seen: .blind)
         if isDeleted { siblings.delete(seen: .overwrite) }
         for owner in owners {
@@ -82,8 +87,37 @@ struct QueryTests {
         #expect(self.cluster.ask(2, .query(try Self.request())) == .failed(.unavailable(needed: 2, got: 1)))
     }
 
+    /// The values of the first page, as one node returns them.
+    private func values(through node: Int) throws -> [String]? {
+        guard case .queried(let page)? = self.cluster.ask(node, .query(try Self.request())) else { return nil }
+        return try page.rows.flatMap { try Siblings(encoded: $0.record).versions.map { String(buffer: $0.value) } }
+    }
+
+    @Test func smallRowsOnWhichTheOwnersAgreeNeedNoGet() throws {
+        for key in ["g/1", "g/2"] { try self.store(key, on: [0, 1, 2], value: key) }
+        self.cluster.loses = { if case .fetched = $0 { true } else if case .digests = $0 { true } else { false } }
+        for node in 0..<3 { #expect(try self.values(through: node) == ["g/1", "g/2"]) }
+    }
+
+    @Test(arguments: 0..<3, 0..<3)
+    func theOutdatedCopyOfOneOwnerIsNoRow(stale: Int, coordinator: Int) throws {
+        let others = (0..<3).filter { $0 != stale }
+        for key in ["g/1", "g/2", "g/3"] { try self.store(key, on: [0, 1, 2], value: "old") }
+        try self.store("g/1", on: others, value: "new", counter: 2)
+        try self.store("g/2", on: others, counter: 2, isDeleted: true)
+        #expect(try self.values(through: coordinator) == ["new", "old"])
+    }
+
+    @Test func aCopyThatHasExpiredIsNoRow() throws {
+        try self.store("g/1", on: [0, 1, 2], value: "brief", ttl: 500)
+        try self.store("g/2", on: [0, 1, 2], value: "lasting", ttl: 60_000)
+        #expect(try self.values(through: 0) == ["brief", "lasting"])
+        self.cluster.advance(.milliseconds(501))
+        #expect(try self.values(through: 0) == ["lasting"])
+    }
+
     @Test func aFailedGetFailsThePage() throws {
-        try self.store("g/1", on: [0, 1, 2])
+        try self.store("g/1", on: [0, 1, 2], value: String(repeating: "v", count: 2 * IndexEntry.recordBytesMax))
         self.cluster.loses = { if case .fetched = $0 { true } else if case .digests = $0 { true } else { false } }
         self.cluster.ask(0, .query(try Self.request()))
         self.cluster.advance(.seconds(2))

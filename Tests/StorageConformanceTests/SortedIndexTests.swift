@@ -57,6 +57,11 @@ struct SortedIndexTests {
             try #require(page.entries.map { String(buffer: $0.position) } == Array(keys.prefix(countMax)))
             #expect(page.isCutOff == (keys.count > countMax))
             #expect(zip(page.entries, keys).allSatisfy { 1 << Int($0.sizeClass) >= sizes[$1] ?? .max })
+            for (entry, key) in zip(page.entries, keys) {
+                let read = try store.commit([.read(store.tag(), Sample.name(key, bucket: Self.bucket), .record)])[0]
+                guard case .record(let record, _) = read else { throw StorageFailure("\(key) has no record") }
+                #expect(entry.record == (record.readableBytes <= IndexEntry.recordBytesMax ? record : nil))
+            }
         }
     }
 

@@ -150,6 +150,10 @@ extension LevelDBEngine {
         return bytes
     }
 
+    static func entryEpoch(_ database: LevelDB) throws -> UInt32 {
+        try self.body(.entryEpoch, database, "the epoch of the index entries")?.peekInteger() ?? 0
+    }
+
     private static func body(_ record: NodeRecord, _ database: LevelDB, _ what: String) throws -> ByteBuffer? {
         do {
             guard let value = try database.value(record.key) else { return nil }

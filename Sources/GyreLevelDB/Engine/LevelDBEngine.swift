@@ -55,6 +55,8 @@ public final class LevelDBEngine: Sendable {
     let views = StoreViews()
     /// The log of the Merkle trees as it was at startup. The writer continues a copy.
     let treeLog: TreeLog?
+    /// See `NodeRecord.entryEpoch`. It is 0 before the first salvage.
+    let entryEpoch: UInt32
     /// The bytes that were truncated from the log at startup, because the previous process left a write incomplete.
     /// Usually zero.
     public var bytesCutOff: Int { self.database.bytesCutOff }
@@ -91,6 +93,7 @@ public final class LevelDBEngine: Sendable {
         self.values = ValueFiles(in: self.database.directory, isRewriting: options.rewritesValueFiles)
         do {
             var recovered = try Self.recover(self.database, owner, adopting, into: self.counters)
+            self.entryEpoch = try Self.entryEpoch(self.database)
             self.treeLog = try self.database.openTreeLog(
                 &recovered, isWanted: options.logsTreeChanges, mustBeIntact: maySalvage)
             recovered.suspects = SetAside(in: Directories.parent(of: path)).suspects(of: recovered.gaps.salvages)
@@ -115,6 +118,7 @@ public final class LevelDBEngine: Sendable {
         self.scrubNanoseconds = Atomic(options.scrubPeriod)
         self.cache = RecordCache(bytesMax: 0, largeBytesMax: 0)
         self.treeLog = nil
+        self.entryEpoch = 0
         self.recovered = RecoveredState()
         self.database = try LevelDB(path: path, options, mode)
         self.values = ValueFiles(in: self.database.directory, isRewriting: false)

@@ -6,8 +6,8 @@ import NIOCore
 import Synchronization
 
 /// Serves a store on dedicated threads: one for group commits, one that prepares large writes, one for reads, and one
-/// that reclaims disk space. The writer and the reader each pass long requests to a further thread, and the reader
-/// passes reads of views and of indexes to two others.
+/// that reclaims disk space. The writer and the reader each pass long requests to a further thread, and reads of
+/// views and of indexes have two others.
 ///
 /// `submit` is cheap. An event loop should call it once per tick, with all requests of that tick. Replies are delivered
 /// in batches on the storage threads, so the caller must hop back to its loop.
@@ -119,7 +119,12 @@ public final class StorageThreads: Sendable {
         let reads = requests.readCount
         // `close` cannot run between the two appends, because the submitter calls it only after its last submission.
         if reads < requests.count, !self.writes.append(requests, reads: false) { return false }
-        return reads == 0 || self.reads.append(requests, reads: true)
+        guard reads > 0 else { return true }
+        guard requests.contains(where: \.isIndexScan) else { return self.reads.append(requests, reads: true) }
+        // Queries have their own thread, so that they delay no client's read.
+        for request in requests where request.isIndexScan { self.indexReads.append(request) }
+        let others = requests.filter { $0.isRead && !$0.isIndexScan }
+        return others.isEmpty || self.reads.append(others, reads: true)
     }
 
     /// Serves the queued requests, syncs, and joins the threads. It is idempotent and must not be called from a storage
@@ -339,14 +344,10 @@ public final class StorageThreads: Sendable {
         } catch { self.fail(error) }
     }
 
-    /// The queue for a request that is too long for the reader thread. Backups and queries have their own threads, so
-    /// that they delay no client's read.
+    /// The queue for a request that is too long for the reader thread. Backups have their own thread, so that they delay
+    /// no client's read.
     private func queue(for request: StorageRequest) -> RequestQueue {
-        switch request {
-        case .view: self.viewReads
-        case .index: self.indexReads
-        default: self.longReads
-        }
+        if case .view = request { self.viewReads } else { self.longReads }
     }
 
     /// Performs a read on any thread. Returns nil on failure, so that the reader thread repeats the read.
@@ -366,7 +367,7 @@ public final class StorageThreads: Sendable {
     }
 
     /// Executes a read. Returns nil if it needs more than `bytesMax` bytes of one record or of journal entries. Reads
-    /// of a view's data or an index also return nil, unless `bytesMax` is `Int.max`.
+    /// of a view's data also return nil, unless `bytesMax` is `Int.max`.
     private func outcome(
         of request: StorageRequest, _ scratch: inout ByteBuffer, bytesMax: Int
     ) throws(StorageFailure) -> StorageOutcome? {
@@ -386,7 +387,7 @@ public final class StorageThreads: Sendable {
             }
             return .viewed(try self.engine.outcome(of: request, view: number))
         case .index(_, let range, let countMax):
-            return bytesMax < .max ? nil : try self.engine.entries(in: range, countMax: countMax)
+            return try self.engine.entries(in: range, countMax: countMax)
         case .figures:
             return .figures(self.engine.figures)
         case .changes(_, .read(let start, let bytes)): return .changes(self.engine.changes(from: start, bytes: bytes))

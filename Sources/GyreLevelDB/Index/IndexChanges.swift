@@ -20,24 +20,41 @@ extension CommitWriter {
     }
 
     /// Writes the entries of an object, whether or not the index has them.
-    mutating func put(_ entries: Set<SortedIndex.Entry>, of name: ObjectName) {
-        for entry in entries {
-            var bytes = Self.storageKey(of: entry, name)
-            bytes.writeInteger(entry.entry.sizeClass)
-            self.batch.put(bytes, keyBytes: bytes.readableBytes - 1)
+    mutating func put(_ entries: some Sequence<SortedIndex.Entry>, of name: ObjectName) {
+        for entry in entries { self.put(entry.entry, at: Self.storageKey(of: entry, name)) }
+    }
+
+    private mutating func put(_ entry: IndexEntry, at key: consuming ByteBuffer) {
+        let keyBytes = key.readableBytes
+        key.writeInteger(entry.sizeClass)
+        if let record = entry.record {
+            key.writeInteger(self.engine.entryEpoch)
+            key.writeImmutableBuffer(record)
         }
+        self.batch.put(key, keyBytes: keyBytes)
     }
 
     private mutating func replaceEntries(of name: ObjectName, _ stored: StoredRecord, with next: StoredRecord) {
-        let old = SortedIndex.entries(of: name, stored)
-        let new = SortedIndex.entries(of: name, next)
+        if name.isOrdered { self.replaceKeyEntry(of: name, stored, with: next) }
+        let old = SortedIndex.termEntries(of: name, stored)
+        let new = SortedIndex.termEntries(of: name, next)
+        // The terms of a corrupt record are unknown, so their entries stay as surplus.
         for entry in old.subtracting(new) {
             let key = Self.storageKey(of: entry, name)
             self.batch.garbageBytes += key.readableBytes + 1
             self.batch.delete(key)
         }
-        // The entries of a corrupt record are unknown, so all new ones are written. Its other entries stay as surplus.
-        if case .corrupt = stored { self.put(new, of: name) } else { self.put(new.subtracting(old), of: name) }
+        self.put(new.subtracting(old), of: name)
+    }
+
+    /// Every write replaces or deletes this entry, whatever was stored before. Its copy is therefore never outdated.
+    private mutating func replaceKeyEntry(of name: ObjectName, _ stored: StoredRecord, with next: StoredRecord) {
+        let key = SortedIndex.key(of: name.key, in: name.bucket, index: IndexRange.keyIndex)
+        if let old = SortedIndex.keyEntry(of: name, stored) {
+            self.batch.garbageBytes +=
+                key.readableBytes + (old.record.map { LevelDBEngine.entryHeadBytes + $0.readableBytes } ?? 1)
+        }
+        if let entry = SortedIndex.keyEntry(of: name, next) { self.put(entry, at: key) } else { self.batch.delete(key) }
     }
 
     private static func storageKey(of entry: SortedIndex.Entry, _ name: ObjectName) -> ByteBuffer {

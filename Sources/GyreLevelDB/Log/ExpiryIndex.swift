@@ -202,7 +202,7 @@ extension CommitWriter {
         var ending: [ExpiryIndex.Entry] = []
         // After a salvage, the entries of the sorted indexes are written again.
         let restoresEntries = self.recount != nil
-        var sorted: [(name: ObjectName, entries: Set<SortedIndex.Entry>)] = []
+        var sorted: [(name: ObjectName, entries: [SortedIndex.Entry])] = []
         let outcome = try self.engine.list(range, within: limits) { name, record in
             if restoresEntries, SortedIndex.concerns(name, record) {
                 sorted.append((name, SortedIndex.entries(of: name, .present(record))))

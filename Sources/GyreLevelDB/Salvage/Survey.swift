@@ -60,6 +60,8 @@ struct Survey {
         self.plan.set(.gaps, to: gaps.body)
         // The scrub then runs at full speed, which restores the expiry index and the counts, and finds any other damage.
         self.plan.remove(.endings)
+        // The entry of a lost record must not show it to queries. The scrub writes the entries of the others again.
+        self.plan.set(.entryEpoch, to: ByteBuffer(integer: UInt32.random(in: 1 ... .max)))
         // As after a power failure, the next start takes a new author ID and begins a new run of the change log.
         self.plan.set(.unsynced, to: ByteBuffer())
         return self.plan

@@ -5,14 +5,17 @@ public struct IndexQuestion: Hashable, Sendable {
     public let range: IndexRange
     /// From 1 to `IndexPage.entriesMax`.
     public let countMax: Int
+    /// Whether the answer has the entries' copies of records. Otherwise it has only their digests.
+    public var wantsRecords: Bool
+    /// The tokens that objects in the range can have.
+    public let tokens: ClosedRange<Token>
 
-    public init(range: IndexRange, countMax: Int) {
+    public init(range: IndexRange, countMax: Int, wantsRecords: Bool = false) {
         self.range = range
         self.countMax = countMax
+        self.wantsRecords = wantsRecords
+        self.tokens = range.groupTokens ?? Token(rawValue: 0)...Token(rawValue: .max)
     }
-
-    /// The tokens that objects in the range can have.
-    public var tokens: ClosedRange<Token> { self.range.groupTokens ?? Token(rawValue: 0)...Token(rawValue: .max) }
 }
 
 /// An owner's answer to an `IndexQuestion`.

@@ -30,6 +30,12 @@ extension Node {
             || !self.transactions.prepared.isEmpty && self.transactions.prepared[name] != nil
     }
 
+    /// Whether `store` may defer a read of any key in this bucket.
+    mutating func mayDeferReads(in bucket: ByteBuffer) -> Bool {
+        self.ballots.sets.lockingCount > 0 && self.usesBallots(in: bucket)
+            || self.transactions.prepared.keys.contains { $0.bucket == bucket }
+    }
+
     /// Handles a reply from storage, unless a backup holds it.
     mutating func onStorageUnlessHeld(_ reply: StorageReply) {
         if !self.cuts.deferIfHolding(reply) { self.onStorage(reply) }

@@ -223,7 +223,7 @@ extension Node {
         if case .verify(let copy) = self.locks[index].purpose {
             return self.finishVerification(index, of: copy, record)
         }
-        let response = self.found(record, name, readOptions, self.now.wall)
+        let response = self.found(record, in: name.bucket, readOptions, self.now.wall)
         self.locks[index].phase = .locked
         self.locks[index].replicas.discardAnswers()
         self.locks[index].read = (record, self.now.wall)

@@ -37,6 +37,8 @@ struct IndexRound {
     private var current = PartitionSet()
     /// Whether an owner is unreachable, or has not answered for all its partitions.
     private var lacksAnswers = false
+    /// Whether every page has counted for all partitions. Equal copies of a record in all pages are then a quorum read.
+    private var arePagesWhole = true
     private var pages: [IndexPage] = []
 
     /// Awaits all reachable owners of the partitions that the question concerns.
@@ -73,6 +75,14 @@ struct IndexRound {
         return self.spare
     }
 
+    /// The question for one of the nodes that are asked together. One of them sends records, and the others digests.
+    func question(for node: NodeID, among nodes: [NodeID], by me: NodeID) -> IndexQuestion {
+        var question = self.question
+        question.wantsRecords =
+            node == (nodes.contains(me) ? me : nodes.first) && self.partitions(of: node).count == self.partitions.count
+        return question
+    }
+
     /// Takes the answer of an awaited node. It counts for the partitions that the node owns and has complete.
     mutating func take(_ answer: IndexAnswer, from node: NodeID, isCurrent: Bool) {
         self.awaited.removeAll { $0 == node }
@@ -81,6 +91,7 @@ struct IndexRound {
         let counted = owned.intersection(answer.complete)
         if counted.count < owned.count { self.lacksAnswers = true }
         guard !counted.isEmpty else { return }
+        if counted.count < self.partitions.count { self.arePagesWhole = false }
         self.coverage.add(counted)
         if isCurrent { self.current.formUnion(counted) }
         self.pages.append(answer.page)
@@ -109,31 +120,48 @@ struct IndexRound {
 
     /// The entries of all answers, up to the earliest position at which one of them was cut off. An entry that only one
     /// owner has may belong to an acknowledged write, and a cut-off answer says nothing about later positions.
+    ///
+    /// An entry keeps its copy of the record only if all answers agree on it.
     var union: IndexPage {
         let range = self.question.range
-        var entries = self.pages.map(\.entries).reduce([]) { Self.unite($0, $1, in: range) }
-        let ends = self.pages.filter(\.isCutOff).compactMap(\.entries.last?.position)
-        guard let end = ends.min(by: range.reaches) else { return IndexPage(entries: entries, isCutOff: false) }
-        while let last = entries.last, range.reaches(end, before: last.position) { entries.removeLast() }
-        return IndexPage(entries: entries, isCutOff: true)
+        var union = self.pages[0]
+        for page in self.pages.dropFirst() { union.entries = Self.unite(union.entries, page.entries, in: range) }
+        for page in self.pages where page.isCutOff {
+            guard let end = page.entries.last?.position else { continue }
+            while let last = union.entries.last, range.reaches(end, before: last.position) {
+                union.entries.removeLast()
+            }
+            union.isCutOff = true
+        }
+        if !self.arePagesWhole { union.dropRecords(keepsDigests: false) }
+        return union
     }
 
     private static func unite(_ first: [IndexEntry], _ second: [IndexEntry], in range: IndexRange) -> [IndexEntry] {
-        if first.isEmpty || first == second { return second }
+        if first.elementsEqual(second, by: Self.agree) { return first.contains { $0.record != nil } ? first : second }
         var united: [IndexEntry] = []
         var (first, second) = (first[...], second[...])
         while let one = first.first, let other = second.first {
             if one.position == other.position {
-                united.append(one.sizeClass > other.sizeClass ? one : other)
+                let larger = Self.unconfirmed(one.sizeClass > other.sizeClass ? one : other)
+                united.append(Self.agree(one, other) ? (one.record != nil ? one : other) : larger)
                 first.removeFirst()
                 second.removeFirst()
             } else if range.reaches(one.position, before: other.position) {
-                united.append(first.removeFirst())
+                united.append(Self.unconfirmed(first.removeFirst()))
             } else {
-                united.append(second.removeFirst())
+                united.append(Self.unconfirmed(second.removeFirst()))
             }
         }
-        return united + first + second
+        return united + (first + second).map(Self.unconfirmed)
+    }
+
+    private static func agree(_ one: IndexEntry, _ other: IndexEntry) -> Bool {
+        one.digest == other.digest && one.sizeClass == other.sizeClass && one.position == other.position
+    }
+
+    private static func unconfirmed(_ entry: IndexEntry) -> IndexEntry {
+        IndexEntry(position: entry.position, sizeClass: entry.sizeClass)
     }
 
     private func partitions(of node: NodeID) -> PartitionSet { self.ring.partitions(of: node, among: self.partitions) }

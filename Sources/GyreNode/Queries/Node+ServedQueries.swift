@@ -8,6 +8,8 @@ struct IndexScan {
     let question: IndexQuestion
     let node: NodeID
     let tag: UInt64
+    /// Whether the copies in the entries can stand for reads that began with the scan.
+    var mayUseCopies = false
 }
 
 /// The owner's side of a query.
@@ -21,12 +23,15 @@ extension Node {
     mutating func begin(_ scan: IndexScan, isLate: Bool) {
         let complete = self.completePartitions(for: scan.question)
         guard !isLate, !complete.isEmpty else { return self.answer(scan, .refused) }
+        var scan = scan
+        scan.mayUseCopies = !self.gaps.hasCorruptKeys && !self.mayDeferReads(in: scan.question.range.bucket)
         let tag = self.diskTag(.index(scan, completeBefore: complete))
         self.store(.index(tag, scan.question.range, countMax: scan.question.countMax))
     }
 
     mutating func onScanned(_ scan: IndexScan, completeBefore: PartitionSet, _ outcome: StorageOutcome) {
-        guard case .indexed(let page) = outcome else { return self.answer(scan, .refused) }
+        guard case .indexed(var page) = outcome else { return self.answer(scan, .refused) }
+        if !scan.mayUseCopies || !scan.question.wantsRecords { page.dropRecords(keepsDigests: scan.mayUseCopies) }
         let complete = completeBefore.intersection(self.completePartitions(for: scan.question))
         self.answer(scan, IndexAnswer(page: page, complete: complete))
     }

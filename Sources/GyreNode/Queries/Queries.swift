@@ -9,6 +9,8 @@ protocol QueryHost: NodeContext, ~Copyable {
     var ringGeneration: UInt64 { get }
     /// How many more gets the node can begin for queries without crowding out other requests.
     var spareOperations: Int { get }
+    /// Whether equal records on R owners settle a get.
+    var mayReadInRounds: Bool { mutating get }
 
     /// Whether other nodes have acknowledged writes for `node`.
     func isCatchingUp(_ node: NodeID) -> Bool
@@ -16,6 +18,8 @@ protocol QueryHost: NodeContext, ~Copyable {
     func respondsPromptly(_ node: NodeID) -> Bool
     /// Asks a node, which may be this one, for entries. Its answer goes to `Queries.onAnswer`.
     mutating func ask(_ node: NodeID, _ question: IndexQuestion, tag: UInt64)
+    /// The response to a get whose R owners have this record; nil if the get must run, because the value has expired.
+    mutating func responseIfCurrent(_ record: ByteBuffer, in bucket: @autoclosure () -> ByteBuffer) -> ClientResponse?
     /// Begins ordinary gets. Their responses go to `Queries.onRead`.
     mutating func read(_ gets: [(place: Int, request: GetRequest)], for tag: UInt64, timeout: TimeSpan)
     /// Makes the node call `Queries.resume` at the end of the step.
@@ -24,8 +28,8 @@ protocol QueryHost: NodeContext, ~Copyable {
 
 /// Coordinates queries (docs/internals/queries.md).
 ///
-/// A page alternates between two steps. The owners' indexes give candidates, and an ordinary get of each decides
-/// whether it is a row. Answers are only recorded when they arrive. The page continues at the end of the node's step,
+/// A page alternates between two steps. The owners' indexes give candidates, and a quorum read of each decides whether
+/// it is a row. That is an ordinary get, unless the entries agree on a copy of the record. Answers are only recorded when they arrive. The page continues at the end of the node's step,
 /// so that the code of gets is never reentered.
 final class Queries<Host: QueryHost & ~Copyable> {
     /// The maximum number of gets that one page has in flight.
@@ -112,7 +116,8 @@ final class Queries<Host: QueryHost & ~Copyable> {
                 if let failure = round.failure { return self.end(tag, with: .failed(failure), &host) }
                 return self.askSpareOwners(tag, isLate: false, &host)
             }
-            let union = round.union
+            var union = round.union
+            if !host.mayReadInRounds { union.dropRecords(keepsDigests: false) }
             operation.candidates = union.entries[...]
             operation.hasMoreEntries = union.isCutOff
         case .reading(let unanswered):
@@ -135,12 +140,14 @@ final class Queries<Host: QueryHost & ~Copyable> {
         if operation.isFull(at: host.now.instant) { return self.end(tag, with: .queried(operation.page), &host) }
         if operation.candidates.isEmpty { return self.scan(tag, &host) }
 
+        let bucket = operation.request.range.bucket
         let bytes = operation.planReads(
-            countMax: max(1, min(Self.readsMax, host.spareOperations)),
-            bytesMax: host.options.queryBytesMax - self.reservedBytes, mustTakeOne: self.reservedBytes == 0)
+            getsMax: max(1, min(Self.readsMax, host.spareOperations)),
+            bytesMax: host.options.queryBytesMax - self.reservedBytes, mustTakeOne: self.reservedBytes == 0
+        ) { host.responseIfCurrent($0, in: bucket) }
         if !operation.reads.isEmpty {
             self.reserve(operation.rowBytes + bytes, for: operation, &host)
-            self.read(Array(operation.reads.indices), of: operation, tag, &host)
+            self.read(operation.reads.indices, of: operation, tag, &host)
         } else if operation.examined > 0 {
             self.end(tag, with: .queried(operation.page), &host)
         } else {
@@ -161,7 +168,7 @@ final class Queries<Host: QueryHost & ~Copyable> {
         let nodes = round.firstToAsk(by: host.me) { host.respondsPromptly($0) && !host.isCatchingUp($0) }
         operation.phase = .scanning(round)
         operation.scanIsLateAt = host.now.instant.advanced(by: host.options.hedgeDelayLeast)
-        for node in nodes { host.ask(node, round.question, tag: tag) }
+        self.ask(nodes, in: round, tag, &host)
     }
 
     private func askSpareOwners(_ tag: UInt64, isLate: Bool, _ host: inout Host) {
@@ -169,20 +176,17 @@ final class Queries<Host: QueryHost & ~Copyable> {
         let nodes = round.nextToAsk(isLate: isLate)
         guard !nodes.isEmpty else { return }
         operation.phase = .scanning(round)
-        for node in nodes { host.ask(node, round.question, tag: tag) }
+        self.ask(nodes, in: round, tag, &host)
     }
 
-    private func read(_ places: [Int], of operation: QueryOperation, _ tag: UInt64, _ host: inout Host) {
-        operation.phase = .reading(unanswered: places.count)
-        let gets = places.map { place in
-            let read = operation.reads[place]
-            // A fallback node has only hints, so it would report most candidates as absent.
-            var get = GetRequest(
-                name: read.name, reads: .count(UInt8(operation.needed)), primaryReads: .matching,
-                headOnly: read.isOfHead)
-            if read.isOfHead, operation.needsOnlyExistence { get.journal = .head }
-            return (place: place, request: get)
-        }
+    private func ask(_ nodes: [NodeID], in round: IndexRound, _ tag: UInt64, _ host: inout Host) {
+        for node in nodes { host.ask(node, round.question(for: node, among: nodes, by: host.me), tag: tag) }
+    }
+
+    private func read(_ places: some Sequence<Int>, of operation: QueryOperation, _ tag: UInt64, _ host: inout Host) {
+        let gets = places.compactMap { place in operation.get(at: place).map { (place: place, request: $0) } }
+        operation.phase = .reading(unanswered: gets.count)
+        guard !gets.isEmpty else { return host.resumeQueryLater(tag) }
         host.read(gets, for: tag, timeout: operation.deadline.since(host.now.instant))
     }
 

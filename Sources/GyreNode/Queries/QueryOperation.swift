@@ -6,12 +6,11 @@ import NIOCore
 
 /// One page of a query that this node coordinates.
 final class QueryOperation {
-    /// The get of one candidate.
+    /// The read of one candidate.
     struct Read {
         let position: ByteBuffer
-        let name: ObjectName
-        /// The term that a sibling must have; empty in a range of keys.
-        let term: ByteBuffer
+        /// The object to get; nil if the entry's copy of the record has given the response.
+        let name: ObjectName?
         /// Whether the get omits values.
         var isOfHead: Bool
         var response: ClientResponse?
@@ -80,11 +79,14 @@ final class QueryOperation {
     }
 
     /// Takes the next candidates whose records fit in `bytesMax` and in the page. With `mustTakeOne`, the first is
-    /// taken whatever its size. Returns the memory that their gets may need.
-    func planReads(countMax: Int, bytesMax: Int, mustTakeOne: Bool) -> Int {
+    /// taken whatever its size. `respond` gives the response for a copy of a record. Returns the memory that the reads
+    /// may need.
+    func planReads(getsMax: Int, bytesMax: Int, mustTakeOne: Bool, respond: (ByteBuffer) -> ClientResponse?) -> Int {
         var bytes = 0
-        let countMax = min(countMax, self.request.limit - self.page.rows.count)
-        while self.reads.count < countMax, let entry = self.candidates.first {
+        var gets = 0
+        let countMax = self.request.limit - self.page.rows.count
+        self.reads.reserveCapacity(min(countMax, self.candidates.count))
+        while self.reads.count < countMax, gets < getsMax, let entry = self.candidates.first {
             let recordBytes = 1 << Int(entry.sizeClass)
             // A small record is read whole even if only its key is wanted, because such a get can join a read round.
             let isOfHead = self.needsOnlyExistence && recordBytes > ObjectRecord.largeBytes
@@ -93,26 +95,42 @@ final class QueryOperation {
             guard total <= bytesMax || isFirst && mustTakeOne, self.rowBytes + total <= Self.pageBytesMax || isFirst
             else { break }
             self.candidates.removeFirst()
-            guard let (term, key) = self.request.range.parts(of: entry.position),
-                let name = try? ObjectName(bucket: self.request.range.bucket, key: key)
-            else { continue }
-            self.reads.append(Read(position: entry.position, name: name, term: term, isOfHead: isOfHead))
+            if let response = entry.record.flatMap(respond), case .found = response {
+                self.reads.append(Read(position: entry.position, name: nil, isOfHead: false, response: response))
+            } else {
+                guard let key = self.request.range.parts(of: entry.position)?.key,
+                    let name = try? ObjectName(bucket: self.request.range.bucket, key: key)
+                else { continue }
+                self.reads.append(Read(position: entry.position, name: name, isOfHead: isOfHead))
+                gets += 1
+            }
             bytes = total
         }
         return bytes
     }
 
+    /// The get for one of `reads`; nil if it needs none.
+    func get(at place: Int) -> GetRequest? {
+        guard let name = self.reads[place].name else { return nil }
+        let isOfHead = self.reads[place].isOfHead
+        // A fallback node has only hints, so it would report most candidates as absent.
+        var get = GetRequest(name: name, reads: .count(UInt8(self.needed)), primaryReads: .matching, headOnly: isOfHead)
+        if isOfHead, self.needsOnlyExistence { get.journal = .head }
+        return get
+    }
+
     /// Adds the candidates that exist and have their term to the page. Returns the first failure of a get, which fails the page.
     func takeRows(at now: WallTime) -> Failure? {
+        self.page.rows.reserveCapacity(self.page.rows.count + self.reads.count)
         for read in self.reads {
             switch read.response {
             case .found(let record)?:
-                guard let shown = Self.shown(record, isOfHead: read.isOfHead, at: now), self.matches(shown, read.term)
+                guard let shown = Self.shown(record, isOfHead: read.isOfHead, at: now),
+                    let (term, key) = self.request.range.parts(of: read.position), self.matches(shown, term)
                 else { break }
-                let row = QueryAnswer.Row(
-                    key: read.name.key, term: read.term, record: self.request.keysOnly ? ByteBuffer() : shown)
-                self.page.rows.append(row)
+                let row = QueryAnswer.Row(key: key, term: term, record: self.request.keysOnly ? ByteBuffer() : shown)
                 self.rowBytes += row.key.readableBytes + row.record.readableBytes
+                self.page.rows.append(row)
             case .notFound?: break
             case let response: return Failure(response ?? .done)
             }

@@ -154,7 +154,7 @@ extension Node {
             self.exchanges.noteClientRead(latency: self.now.instant.since(operation.started))
             self.reportFallbacks(of: operation)
             self.answer(
-                operation.target, self.found(record, operation.name, operation.readOptions, self.now.wall))
+                operation.target, self.found(record, in: operation.name.bucket, operation.readOptions, self.now.wall))
             self.noteSlow(operation, isDone: true)
         case .differ:
             let operation = self.removeGet(index)
@@ -162,7 +162,7 @@ extension Node {
             guard operation.readOptions.suffices(record) else { return self.readWhole(operation) }
             self.counters.readsAnswered += 1
             self.answer(
-                operation.target, self.found(record, operation.name, operation.readOptions, self.now.wall))
+                operation.target, self.found(record, in: operation.name.bucket, operation.readOptions, self.now.wall))
             self.noteSlow(operation, isDone: true)
             self.reportFallbacks(of: operation)
             self.repair(operation, record)
@@ -251,7 +251,7 @@ extension Node {
 
     /// Builds the client's response from a record: the live siblings that have not expired, or only the context.
     mutating func found(
-        _ record: ByteBuffer, _ name: ObjectName, _ readOptions: ReadOptions, _ wall: WallTime
+        _ record: ByteBuffer, in bucket: @autoclosure () -> ByteBuffer, _ readOptions: ReadOptions, _ wall: WallTime
     ) -> ClientResponse {
         if readOptions.isRaw, record.readableBytes > 0 { return .found(record: record) }
         let record = Siblings.withoutBallots(record)
@@ -261,7 +261,7 @@ extension Node {
         if !readOptions.knowsJournals, !readOptions.headOnly, summary.hasJournal,
             let siblings = try? Siblings(encoded: record),
             siblings.versions.contains(where: { $0.collectionKind == .list }),
-            !self.shown(siblings, in: name.bucket, at: wall, toWriter: false).versions.segments.isEmpty
+            !self.shown(siblings, in: bucket(), at: wall, toWriter: false).versions.segments.isEmpty
         {
             return .failed(.longList)
         }
@@ -279,7 +279,7 @@ extension Node {
             return .found(record: record)
         }
         guard let siblings = try? Siblings(encoded: record) else { return .failed(.corrupt) }
-        var shown = self.shown(siblings, in: name.bucket, at: wall, toWriter: readOptions.knowsJournals)
+        var shown = self.shown(siblings, in: bucket(), at: wall, toWriter: readOptions.knowsJournals)
         if shown.versions.isEmpty {
             return .notFound(context: shown.context == .ofAbsence ? VersionVector() : shown.context)
         }

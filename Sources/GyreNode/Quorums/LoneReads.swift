@@ -22,6 +22,6 @@ extension Node {
             // The caller of a step can throttle large responses.
             entry.record.readableBytes <= ObjectRecord.largeBytes
         else { return nil }
-        return self.responseIfCurrent(entry)
+        return self.responseIfCurrent(entry.record, in: name.bucket)
     }
 }

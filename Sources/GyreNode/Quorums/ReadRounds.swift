@@ -222,19 +222,17 @@ extension Node {
 
     /// Returns the response to a confirmed get, or nil if its value has expired. A write in progress might still extend
     /// the TTL.
-    mutating func responseIfCurrent(_ entry: borrowing ReadRound.Entry) -> ClientResponse? {
+    mutating func responseIfCurrent(_ record: ByteBuffer, in bucket: @autoclosure () -> ByteBuffer) -> ClientResponse? {
         let options = ReadOptions(headOnly: false)
-        if Siblings.mayHaveExpired(entry.record, by: self.now.wall),
-            options.reportsExpiry(in: entry.record, at: self.now.wall)
-        {
+        if Siblings.mayHaveExpired(record, by: self.now.wall), options.reportsExpiry(in: record, at: self.now.wall) {
             return nil
         }
         self.counters.readsAnswered += 1
-        return self.found(entry.record, entry.name, options, self.now.wall)
+        return self.found(record, in: bucket(), options, self.now.wall)
     }
 
     private mutating func answerIfCurrent(_ entry: borrowing ReadRound.Entry) -> Bool {
-        guard let response = self.responseIfCurrent(entry) else { return false }
+        guard let response = self.responseIfCurrent(entry.record, in: entry.name.bucket) else { return false }
         self.answer(entry.target, response)
         return true
     }

@@ -68,42 +68,64 @@ extension QueryAnswer {
     }
 }
 
-/// On the wire: range, u16 number of entries (1 to 1,000).
+/// On the wire: range, u16 number of entries (1 to 1,000), flag wants records.
 extension IndexQuestion {
     func encode(into buffer: inout ByteWriter) {
         self.range.encode(into: &buffer)
         buffer.writeInteger(UInt16(clamping: self.countMax))
+        buffer.writeFlag(self.wantsRecords)
     }
 
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
         let range = try IndexRange(decoding: &buffer)
         let count = Int(try buffer.readFixed(as: UInt16.self))
         guard (1...IndexPage.entriesMax).contains(count) else { throw .invalid(field: "number of index entries") }
-        self.init(range: range, countMax: count)
+        self.init(range: range, countMax: count, wantsRecords: try buffer.readFlag())
     }
 }
 
-/// On the wire: list (≤ 1,000) of (position, u8 size class), flag cut off, list of u64 with a bit for each partition.
+/// On the wire: position, and either u8 0 and a counted record (≤ 1,024), or u8 size class and an optional u64 digest.
+extension IndexEntry {
+    fileprivate func encode(into buffer: inout ByteWriter) {
+        buffer.writeCounted(self.position)
+        if let record = self.record {
+            buffer.writeInteger(UInt8(0))
+            return buffer.writeCounted(record)
+        }
+        buffer.writeInteger(self.sizeClass)
+        buffer.writeFlag(self.digest != 0)
+        if self.digest != 0 { buffer.writeInteger(self.digest) }
+    }
+
+    fileprivate init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        let position = try buffer.readCounted(bytesMax: IndexRange.positionBytesMax)
+        let sizeClass = try buffer.readFixed(as: UInt8.self)
+        if sizeClass == 0 {
+            self.init(position: position, record: try buffer.readCounted(bytesMax: Self.recordBytesMax))
+        } else {
+            self.init(
+                position: position, sizeClass: sizeClass, digest: try buffer.readFlag() ? try buffer.readFixed() : 0)
+        }
+    }
+}
+
+/// On the wire: list (≤ 1,000) of entries, flag cut off, list of u64 with a bit for each partition.
 extension IndexAnswer {
     private static let wordsMax = 1 << 10
 
     func encode(into buffer: inout ByteWriter) throws(DecodeError) {
         try buffer.writeCount(self.page.entries.count, countMax: IndexPage.entriesMax)
-        for entry in self.page.entries {
-            buffer.writeCounted(entry.position)
-            buffer.writeInteger(entry.sizeClass)
-        }
+        for entry in self.page.entries { entry.encode(into: &buffer) }
         buffer.writeFlag(self.page.isCutOff)
         try buffer.writeCount(self.complete.words.count, countMax: Self.wordsMax)
         for word in self.complete.words { buffer.writeInteger(word) }
     }
 
     init(decoding buffer: inout ByteReader) throws(DecodeError) {
+        let count = try buffer.readCount(countMax: IndexPage.entriesMax, elementBytesMin: 3)
         var entries: [IndexEntry] = []
-        for _ in 0..<(try buffer.readCount(countMax: IndexPage.entriesMax, elementBytesMin: 2)) {
-            let position = try buffer.readCounted(bytesMax: IndexRange.positionBytesMax)
-            entries.append(IndexEntry(position: position, sizeClass: try buffer.readFixed()))
-        }
+        entries.reserveCapacity(count)
+        for _ in 0..<count { entries.append(try IndexEntry(decoding: &buffer)) }
         let page = IndexPage(entries: entries, isCutOff: try buffer.readFlag())
         var words: [UInt64] = []
         for _ in 0..<(try buffer.readCount(countMax: Self.wordsMax, elementBytesMin: 8)) {

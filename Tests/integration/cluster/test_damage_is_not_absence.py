@@ -18,6 +18,7 @@ from store_damage import (
     large_values,
     log_records,
     members,
+    object_blocks,
     object_names,
     overwrite,
     problem,
@@ -239,3 +240,23 @@ def test_a_node_serves_its_keys_after_the_loss_of_its_ring_is_accepted(cluster, 
     nodes.wait_until_healthy(30)
     assert_served(nodes, values)
     assert node.client()("SET", "new", "value") == "OK"
+
+
+def test_a_query_shows_no_row_whose_record_is_lost_although_its_entry_has_a_copy(cluster):
+    (node,) = nodes = cluster(1)
+    bucket = "readings@ordered"
+    keys = [f"s/{number:04}" for number in range(500)]
+    assert all(not is_error(reply) for reply in in_batches(node.client(), [("GYRE.PUT", bucket, key, key) for key in keys]))
+    node.stop()
+    table, offset, lost = list(object_blocks(node))[1]
+    flip_bit(table, offset + 20)
+    nodes.start(wait=False)
+    problem(node, "n1 has lost .*--accept-loss")
+    node.gyre("repair", "--accept-loss")
+    nodes.wait_until_healthy()
+
+    def query():
+        result = node.gyre("query", "--bucket", bucket, "--keys-only", code=None)
+        return result.code == 0 and result.stdout.splitlines()
+
+    assert until(query, "the index is complete again") == [key for key in keys if key not in lost]
