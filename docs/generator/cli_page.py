@@ -1,4 +1,4 @@
-"""The tables of cli.md, from the argument parser's description of the commands."""
+"""The lists of cli.md, from the argument parser's description of the commands."""
 
 import functools
 import re
@@ -8,12 +8,12 @@ from dataclasses import dataclass
 from typing import Any
 
 from harness import gyre
-from markup import code_list, prose, table
+from markup import code_list, definitions, prose
 
 # An option that at least this many commands share is listed once, as a common option.
 COMMON_USES_MIN = 10
-# Any other option that at least this many commands share is described once, and these commands only name it.
-SHARED_USES_MIN = 3
+# Any other argument that at least this many commands share is described once, and these commands only name it.
+SHARED_USES_MIN = 2
 
 
 @dataclass(frozen=True)
@@ -59,16 +59,16 @@ def parse_commands(parent: dict[str, Any], path: str = "gyre") -> Iterator[Comma
             yield Command(name, fields["abstract"], [parse_argument(each) for each in fields["arguments"] if each["shouldDisplay"]])
 
 
-def argument_table(arguments: list[Argument]) -> str:
+def argument_list(arguments: list[Argument]) -> str:
     ordered = sorted(arguments, key=lambda argument: not argument.is_positional)
-    return table(["Argument", "Description"], [(f"`{argument.syntax}`", argument.description) for argument in ordered])
+    return definitions((f"`{argument.syntax}`", argument.description) for argument in ordered)
 
 
-def shared_options(uses: Counter[Argument]) -> list[Argument]:
-    """An option can have several descriptions. Only the most frequent one is shared, so that its name identifies it."""
+def shared_arguments(uses: Counter[Argument], common: list[Argument]) -> list[Argument]:
+    """An argument can have several descriptions. Only the most frequent one is shared, so that its name identifies it."""
     by_name: dict[str, Argument] = {}
     for argument, count in uses.most_common():
-        if SHARED_USES_MIN <= count < COMMON_USES_MIN:
+        if count >= SHARED_USES_MIN and argument not in common:
             by_name.setdefault(argument.name, argument)
     return [by_name[name] for name in sorted(by_name)]
 
@@ -80,8 +80,8 @@ def section(command: Command, common: list[Argument], shared: list[Argument]) ->
     if operands:
         paragraphs[1] += f"\nUsage: `{command.name} {' '.join(operands)}`"
     if described := [argument for argument in own if argument not in shared]:
-        paragraphs.append(argument_table(described))
-    if names := [argument.name for argument in own if argument in shared]:
+        paragraphs.append(argument_list(described))
+    if names := [argument.name for argument in own if argument in shared and not argument.is_positional]:
         paragraphs.append(f"[Shared options](#shared-options): {code_list(names)}.")
     return "\n\n".join(paragraphs)
 
@@ -90,22 +90,22 @@ def exit_codes(discussion: str) -> str:
     block = discussion.split("EXIT CODES\n")[1].split("\n\n")[0]
     # An entry continues on the lines that are indented further.
     entries = [line.split(maxsplit=1) for line in re.sub(r"\n {3,}", " ", block).splitlines()]
-    return table(["Code", "Meaning"], [(code, prose(meaning)) for code, meaning in entries])
+    return definitions((f"`{code}`", prose(meaning)) for code, meaning in entries)
 
 
 @functools.cache
 def parts() -> dict[str, str]:
     root = gyre("--experimental-dump-help").json()["command"]
     commands = {command.name: command for command in parse_commands(root)}
-    uses = Counter(argument for command in commands.values() for argument in command.arguments if not argument.is_positional)
-    common = [argument for argument, count in uses.items() if count >= COMMON_USES_MIN]
-    shared = shared_options(uses)
+    uses = Counter(argument for command in commands.values() for argument in command.arguments)
+    common = [argument for argument, count in uses.items() if count >= COMMON_USES_MIN and not argument.is_positional]
+    shared = shared_arguments(uses, common)
     serve = commands.pop("gyre serve")
     return {
-        "common options": argument_table(common),
-        "shared options": argument_table(shared),
+        "common options": argument_list(common),
+        "shared options": argument_list(shared),
         "exit codes": exit_codes(root["discussion"]),
-        "settings": argument_table([argument for argument in serve.arguments if argument not in common]),
+        "settings": argument_list([argument for argument in serve.arguments if argument not in common]),
         "commands": "\n\n".join(section(command, common, shared) for command in commands.values()),
     }
 

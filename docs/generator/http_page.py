@@ -1,4 +1,4 @@
-"""The tables of http-api.md, from openapi.json."""
+"""The lists of http-api.md, from openapi.json."""
 
 import functools
 import json
@@ -7,7 +7,7 @@ from typing import Any
 from urllib.parse import unquote
 
 from harness.cli import ROOT
-from markup import code_list, prose, table
+from markup import code_list, definitions, prose
 
 Object = dict[str, Any]
 
@@ -39,11 +39,11 @@ def routes() -> str:
         sentences = [prose(f"{operation['summary']}. {operation.get('description', '')}".strip())]
         for item in operation.get("parameters", []):
             parameter = resolved(item)
-            # Optional parameters that several routes share have their own table.
+            # Optional parameters that several routes share have their own list.
             if parameter["in"] != "path" and ("$ref" not in item or parameter.get("required")):
                 sentences.append(f"`{parameter['name']}`: {describe(parameter)}")
         rows.setdefault(operation["tags"][0], []).append((f"`{route}`", "<br>".join(sentences)))
-    return "\n\n".join(f"### {tag}\n\n{table(['Route', 'Description'], group)}" for tag, group in rows.items())
+    return "\n\n".join(f"### {tag}\n\n{definitions(group)}" for tag, group in rows.items())
 
 
 def aliases() -> str:
@@ -51,12 +51,12 @@ def aliases() -> str:
     for path, item in API["paths"].items():
         if "$ref" in item:
             paths.setdefault(pointer(item)[-1], []).append(path)
-    return table(["Path", "Aliases"], [(f"`{path}`", code_list(others)) for path, others in paths.items()])
+    return definitions((f"`{path}`", code_list(others)) for path, others in paths.items())
 
 
 def parameters(place: str) -> str:
     shared = [each for each in API["components"]["parameters"].values() if each["in"] == place and not each.get("required")]
-    return table(["Name", "Description"], [(f"`{each['name']}`", describe(each)) for each in shared])
+    return definitions((f"`{each['name']}`", describe(each)) for each in shared)
 
 
 def errors() -> str:
@@ -65,7 +65,7 @@ def errors() -> str:
         for status, response in operation["responses"].items():
             if int(status) >= 300:
                 meanings.setdefault(status, set()).add(prose(resolved(response)["description"]))
-    return table(["Status", "Meaning"], [(status, "<br>".join(sorted(meanings[status]))) for status in sorted(meanings)])
+    return definitions((f"`{status}`", "<br>".join(sorted(meanings[status]))) for status in sorted(meanings))
 
 
 def fields(schema: Object, prefix: str = "") -> Iterator[tuple[str, str]]:
@@ -84,8 +84,8 @@ def documents() -> str:
             lines = [code_list(field for field, text in descriptions.items() if not text)]
             lines += [f"`{field}`: {prose(text)}" for field, text in descriptions.items() if text]
             lines += [f"Example: `{json.dumps(example)}`" for example in schema.get("examples", [])]
-            rows.append((name, "<br>".join(filter(None, lines))))
-    return table(["Document", "Fields"], rows)
+            rows.append((f"**{name}**", "<br>".join(filter(None, lines))))
+    return definitions(rows)
 
 
 def fill(placeholder: str) -> str:

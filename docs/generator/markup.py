@@ -1,14 +1,15 @@
 """Formats text as Markdown."""
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable
 
 
-def table(header: Sequence[str], rows: Iterable[Sequence[str]]) -> str:
-    def line(cells: Sequence[str]) -> str:
-        return "| " + " | ".join(cell.replace("|", "\\|") for cell in cells) + " |"
-
-    return "\n".join([line(header), "|---" * len(header) + "|", *map(line, rows)])
+def definitions(entries: Iterable[tuple[str, str]]) -> str:
+    """A list of terms and their descriptions. Terms that have the same description share an item."""
+    terms: dict[str, list[str]] = {}
+    for term, description in entries:
+        terms.setdefault(description, []).append(term)
+    return "\n".join(f"- {', '.join(group)}: {description}" for description, group in terms.items())
 
 
 def code_list(names: Iterable[str]) -> str:

@@ -1,9 +1,9 @@
-"""The tables of redis-commands.md, from a node's replies to COMMAND."""
+"""The lists of redis-commands.md, from a node's replies to COMMAND."""
 
 import functools
 
 from harness import Launcher
-from markup import code_list, table
+from markup import code_list, definitions
 
 # Titles by ACL category. A command that is in none of these categories, or in several, is listed under "Other".
 GROUPS = {
@@ -38,8 +38,8 @@ def parts() -> dict[str, str]:
         groups[titles[0] if len(titles) == 1 else "Other"].append(name)
     return {
         "count": str(len(categories)),
-        "commands": table(["Group", "Commands"], [(title, code_list(names)) for title, names in groups.items()]),
-        "subcommands": table(["Command", "Subcommands"], [(f"`{name}`", code_list(lines)) for name, lines in subcommands.items()]),
+        "commands": definitions((f"**{title}**", code_list(names)) for title, names in groups.items()),
+        "subcommands": definitions((f"**{name}**", code_list(lines)) for name, lines in subcommands.items()),
     }
 
 
