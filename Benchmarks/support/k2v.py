@@ -7,6 +7,7 @@ import socket
 from collections.abc import Sequence
 from typing import Any
 
+from . import http_load
 from .http_client import HTTPClient
 from .rig import Process, Rig, Signer, until
 
@@ -33,22 +34,22 @@ class K2V:
         permissions = {"read": True, "write": True}
         self._admin(admin, "AllowBucketKey", {"bucketId": bucket["id"], "accessKeyId": key["accessKeyId"], "permissions": permissions})
         self._signer = Signer(key["accessKeyId"], key["secretAccessKey"], REGION, "k2v")
-        self.client = HTTPClient([own["k2v"] for own in ports])
+        self.ports = [own["k2v"] for own in ports]
+        self._client = HTTPClient(self.ports)
 
     def put_all(self, keys: Sequence[str], value: str) -> None:
         """Stores keys of the form GROUP/REST."""
         encoded = base64.b64encode(value.encode()).decode()
-        self._post({}, [{"pk": key.split("/")[0], "sk": key.split("/")[1], "ct": None, "v": encoded} for key in keys])
+        body = json.dumps([{"pk": key.split("/")[0], "sk": key.split("/")[1], "ct": None, "v": encoded} for key in keys]).encode()
+        target, headers = self._signer.sign("POST", "localhost", f"/{BUCKET}", {}, body)
+        self._client.request("POST", target, body, headers)
 
-    def count_rows(self, first_key: str, limit: int) -> int:
-        """Reads a range within the group of `first_key`."""
+    def range_request(self, first_key: str, limit: int) -> bytes:
+        """The signed request for a range within the group of `first_key`."""
         group, start = first_key.split("/")
-        return self._post({"search": ""}, [{"partitionKey": group, "start": start, "limit": limit}]).count(b'"sk":')
-
-    def _post(self, query: dict[str, str], document: object) -> bytes:
-        body = json.dumps(document).encode()
-        target, headers = self._signer.sign("POST", "localhost", f"/{BUCKET}", query, body)
-        return self.client.request("POST", target, body, headers)
+        body = json.dumps([{"partitionKey": group, "start": start, "limit": limit}]).encode()
+        target, headers = self._signer.sign("POST", "localhost", f"/{BUCKET}", {"search": ""}, body)
+        return http_load.encode("POST", target, headers, body)
 
     def _start(self, rig: Rig, program: str, ports: dict[str, int]) -> Process:
         directory = rig.directory / f"garage-{ports['rpc']}"

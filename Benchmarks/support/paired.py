@@ -11,7 +11,7 @@ from statistics import median
 from typing import NamedTuple, TypeVar
 
 from .rig import Node, Process, Protocol, Rig, resp_ports
-from .workload import Setup, rounded
+from .workload import Setup, ratio_with_range, rounded
 
 FILL_TIMEOUT_SECONDS = 600
 Sample = TypeVar("Sample")
@@ -131,9 +131,13 @@ def medians(measurements: Sequence[Callable[[], tuple[float, ...]]], rounds: int
     return [median_of(samples) for samples in sample(measurements, rounds)]
 
 
-def alternate(rig: Rig, runs: list[tuple[System, Load]], setup: Setup) -> list[Figures]:
-    measurements = [partial(measure, rig, system, load, setup) for system, load in runs]
-    return [Figures(*figures) for figures in medians(measurements, setup.rounds)]
+def alternate(rig: Rig, runs: list[tuple[System, Load]], setup: Setup) -> list[list[Figures]]:
+    """The figures of each run in all rounds."""
+    return sample([partial(measure, rig, system, load, setup) for system, load in runs], setup.rounds)
+
+
+def rate_ratio(rounds: Sequence[Cost | Figures], bases: Sequence[Cost | Figures]) -> str:
+    return ratio_with_range([one.per_second for one in rounds], [one.per_second for one in bases])
 
 
 def print_against_baseline(title: str, gyre: Cost | Figures, baseline: Cost | Figures) -> None:

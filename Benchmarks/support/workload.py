@@ -3,6 +3,7 @@
 import argparse
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
+from statistics import median
 from typing import TypeVar
 
 # The first row is the header.
@@ -61,3 +62,13 @@ class Workload:
 def rounded(figure: float) -> str:
     """Three significant digits. The noise is larger than that."""
     return f"{float(f'{figure:.3g}'):,.0f}"
+
+
+def with_range(figures: Sequence[float], text: Callable[[float], str]) -> str:
+    """The median of the rounds, followed by their range."""
+    return f"{text(median(figures))} ({text(min(figures))}–{text(max(figures))})"
+
+
+def ratio_with_range(figures: Sequence[float], bases: Sequence[float]) -> str:
+    """Like `with_range`, for the ratio within each round."""
+    return with_range([figure / base for figure, base in zip(figures, bases, strict=True)], "{:.2f}".format)

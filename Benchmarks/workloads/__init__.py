@@ -28,9 +28,8 @@ WORKLOADS = {
     "three-nodes": Workload("Redis commands, compared with three Valkey servers", throughput.three_nodes, VALKEY),
     "one-node": Workload("one node, compared with one Valkey server", throughput.one_node, VALKEY),
     "instructions": Workload("instructions per command, counted with callgrind", instructions.measure),
-    "six-nodes": Workload("six nodes, compared with three", throughput.six_nodes),
     # Twelve nodes on one machine are slow, so this workload is smaller than the others.
-    "cluster-size": Workload("CPU time on 3, 6 and 12 nodes", throughput.cluster_size, rounds=3, seconds=1, keys=10_000),
+    "cluster-size": Workload("CPU time on 3, 6 and 12 nodes", throughput.cluster_size, seconds=1, keys=10_000),
     "tail-latency": Workload("latency while a node is dead, sick or joining", tail_latency.measure, rounds=3, seconds=15, keys=20_000),
     "admission": Workload("transactions from thousands of clients", admission.measure, seconds=10),
     "bulk-load": Workload("valkey-cli --pipe through one connection, compared with Valkey", bulk_load.measure, VALKEY),

@@ -1,10 +1,12 @@
 """The job queues BullMQ and RQ on three nodes, compared with Valkey."""
 
-from support.paired import Cost, medians, print_against_baseline
+from support.paired import Cost, median_of, print_against_baseline, rate_ratio, sample
 from support.rig import Rig
 from support.workload import Report, Setup, rounded
 
 from .throughput import start_three_node_systems
+
+README_COLUMNS = ["BullMQ `add`", "BullMQ, 30 workers", "RQ, enqueue and process"]
 
 
 def measure(setup: Setup) -> Report:
@@ -19,7 +21,8 @@ def measure(setup: Setup) -> Report:
         systems = start_three_node_systems(rig, setup)
         for workload in WORKLOADS:
             measurements = [Runner(workload, system, setup.seconds).measure for system in systems.values()]
-            valkey, gyre, *baselines = (Cost(*figures) for figures in medians(measurements, setup.rounds))
+            rounds = sample(measurements, setup.rounds)
+            valkey, gyre, *baselines = (Cost(*median_of(figures)) for figures in rounds)
             for baseline in baselines:
                 print_against_baseline(workload.title, gyre, baseline)
             table.append(
@@ -27,10 +30,11 @@ def measure(setup: Setup) -> Report:
                     workload.title,
                     rounded(valkey.per_second),
                     rounded(gyre.per_second),
-                    f"{gyre.per_second / valkey.per_second:.2f}",
+                    rate_ratio(rounds[1], rounds[0]),
                     rounded(valkey.cpu_microseconds),
                     rounded(gyre.cpu_microseconds),
                     f"{gyre.cpu_microseconds / valkey.cpu_microseconds:.1f}",
                 ]
             )
-    return Report(table)
+    ratios = {row[0]: row[table[0].index("Rate ratio")] for row in table}
+    return Report(table, summary=[["", *README_COLUMNS], ["Gyre ÷ Valkey", *(ratios[title] for title in README_COLUMNS)]])

@@ -5,7 +5,7 @@ import time
 from functools import partial
 from pathlib import Path
 
-from support.paired import Cost, System, medians, print_against_baseline
+from support.paired import Cost, System, median_of, print_against_baseline, rate_ratio, sample
 from support.rig import Rig
 from support.workload import Report, Setup, rounded
 
@@ -34,8 +34,10 @@ def measure(setup: Setup) -> Report:
     with Rig() as rig:
         systems = start_three_node_systems(rig, setup)
         measurements = [partial(load, system, commands, setup) for system in systems.values()]
-        costs = {name: Cost(*figures) for name, figures in zip(systems, medians(measurements, setup.rounds), strict=True)}
+        rounds = dict(zip(systems, sample(measurements, setup.rounds), strict=True))
+    costs = {name: Cost(*median_of(figures)) for name, figures in rounds.items()}
     if baseline := costs.pop("Baseline", None):
         print_against_baseline("`valkey-cli --pipe`", costs["Gyre"], baseline)
     rows = [[name, rounded(cost.per_second), rounded(cost.cpu_microseconds)] for name, cost in costs.items()]
-    return Report([["System", "Rate (keys/s)", "Server CPU (µs)"], *rows], "Valkey does not wait for its replicas here.")
+    note = f"The rate ratio is {rate_ratio(rounds['Gyre'], rounds['Valkey'])}. Valkey does not wait for its replicas here."
+    return Report([["System", "Rate (keys/s)", "Server CPU (µs)"], *rows], note)

@@ -7,11 +7,12 @@ from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
 
+from support import http_load
 from support.http_client import HTTPClient
 from support.k2v import K2V
-from support.paired import System, medians
+from support.paired import System, sample
 from support.rig import Process, Rig
-from support.workload import Report, Setup, rounded
+from support.workload import Report, Setup, ratio_with_range, rounded, with_range
 
 BUCKET = "readings@ordered"
 VALUE = "x" * 100
@@ -20,7 +21,10 @@ GROUP_KEYS = 1000
 RANGE_ROWS = 60
 BATCH_KEYS = 1000
 # With few clients, most of the cost is that of waking idle threads.
-CLIENTS = 24
+CLIENTS = 64
+# These requests take longer, and their clients are Python threads.
+BATCH_CLIENTS = 24
+REQUESTS_PER_ROUND = 20_000
 
 
 def key(number: int) -> str:
@@ -36,29 +40,30 @@ def random_start(count: int) -> str:
     return key(random.randrange(count // GROUP_KEYS) * GROUP_KEYS + random.randrange(GROUP_KEYS - RANGE_ROWS))
 
 
+def range_request(first: str) -> bytes:
+    return http_load.encode("GET", f"/buckets/{BUCKET}/query?prefix={first.split('/')[0]}/&from={first}&limit={RANGE_ROWS}")
+
+
+def lookup_request(term: str) -> bytes:
+    return http_load.encode("GET", f"/buckets/indexed/query?index=id_bin&term={term}")
+
+
+def read_request(name: str) -> bytes:
+    return http_load.encode("GET", f"/buckets/{BUCKET}/keys/{name}")
+
+
 class Readings:
     """A Gyre cluster with an ordered bucket, and an ordinary one in which each key is its own term."""
 
     def __init__(self, rig: Rig, setup: Setup, node_count: int, count: int) -> None:
         self.nodes = rig(node_count, binary=setup.gyre)
-        self.client = HTTPClient([node.ports["http"] for node in self.nodes])
-        self._count = count
+        self.ports = [node.ports["http"] for node in self.nodes]
+        self.client = HTTPClient(self.ports)
+        self.count = count
         self._new_keys = map("k{}".format, itertools.count())
         for keys in batches(count):
             self._batch(BUCKET, [{"op": "put", "key": one, "value": VALUE} for one in keys], 204)
             self._batch("indexed", [{"op": "put", "key": one, "value": VALUE, "indexes": {"id_bin": one}} for one in keys], 204)
-
-    def look_up(self) -> None:
-        page = self.client.json("GET", f"/buckets/indexed/query?index=id_bin&term={random_start(self._count)}")
-        assert len(page["rows"]) == 1
-
-    def read_range(self) -> None:
-        first = random_start(self._count)
-        page = self.client.request("GET", f"/buckets/{BUCKET}/query?prefix={first.split('/')[0]}/&from={first}&limit={RANGE_ROWS}")
-        assert page.count(b'"key":') == RANGE_ROWS
-
-    def read(self) -> None:
-        self.client.request("GET", f"/buckets/{BUCKET}/keys/{random_start(self._count)}")
 
     def read_batch(self) -> None:
         self._batch(BUCKET, [{"op": "get", "key": one} for one in self._random_keys()], 200)
@@ -80,38 +85,57 @@ class Readings:
         self._batch("written", [{"op": "put", "key": next(self._new_keys), "value": VALUE} for _ in range(BATCH_KEYS)], 204)
 
     def _random_keys(self) -> list[str]:
-        return [key(number) for number in random.sample(range(self._count), BATCH_KEYS)]
+        return [key(number) for number in random.sample(range(self.count), BATCH_KEYS)]
 
     def _batch(self, bucket: str, operations: list[dict[str, object]], status: int) -> None:
         answer = self.client.json("POST", f"/buckets/{bucket}/batch?timeout=20000", {"operations": operations})
         assert {result["status"] for result in answer["results"]} == {status}
 
 
-def cost(request: Callable[[], None], servers: Sequence[Process], client: HTTPClient, seconds: float) -> tuple[float]:
-    """The CPU time of the servers for one request, in microseconds."""
+def microseconds_per_request(servers: Sequence[Process], run: Callable[[], int]) -> float:
+    system = System([], servers)
+    cpu_before = system.cpu_seconds()
+    count = run()
+    return (system.cpu_seconds() - cpu_before) / count * 1e6
 
-    def repeat(_: int) -> int:
+
+def read_cost(
+    servers: Sequence[Process], ports: list[int], requests: Callable[[], bytes], is_right: Callable[[bytes], bool], seconds: float
+) -> float:
+    """The CPU time of the servers for one of these requests, in microseconds."""
+    prepared = [requests() for _ in range(REQUESTS_PER_ROUND)]
+    return microseconds_per_request(servers, partial(http_load.repeat, ports, prepared, is_right, CLIENTS, seconds))
+
+
+def cost(gyre: Readings, request: Callable[[Readings], None], seconds: float) -> float:
+    """Like `read_cost`, for requests that cannot be prepared."""
+
+    def repeat(deadline: float) -> int:
         count = 0
         while time.monotonic() < deadline:
-            request()
+            request(gyre)
             count += 1
         return count
 
-    system = System([], servers)
-    client.close()
-    cpu_before = system.cpu_seconds()
-    deadline = time.monotonic() + seconds
-    with ThreadPoolExecutor(CLIENTS) as pool:
-        total = sum(pool.map(repeat, range(CLIENTS)))
-    return ((system.cpu_seconds() - cpu_before) / total * 1e6,)
+    def run() -> int:
+        with ThreadPoolExecutor(BATCH_CLIENTS) as pool:
+            return sum(pool.map(repeat, [time.monotonic() + seconds] * BATCH_CLIENTS))
+
+    gyre.client.close()
+    return microseconds_per_request(gyre.nodes, run)
+
+
+def has(count: int, text: bytes) -> Callable[[bytes], bool]:
+    return lambda body: body.count(text) == count
 
 
 def measure(setup: Setup) -> Report:
-    def read_k2v_range() -> None:
-        assert k2v.count_rows(random_start(SMALL_COUNT), RANGE_ROWS) == RANGE_ROWS
+    def reads(gyre: Readings, request: Callable[[str], bytes], count: int) -> Callable[[], float]:
+        is_right = has(count, VALUE.encode())
+        return partial(read_cost, gyre.nodes, gyre.ports, lambda: request(random_start(gyre.count)), is_right, setup.seconds)
 
-    def of(gyre: Readings, request: Callable[[Readings], None]) -> Callable[[], tuple[float]]:
-        return partial(cost, partial(request, gyre), gyre.nodes, gyre.client, setup.seconds)
+    def k2v_request() -> bytes:
+        return k2v.range_request(random_start(SMALL_COUNT), RANGE_ROWS)
 
     with Rig() as rig:
         large = Readings(rig, setup, 3, setup.keys)
@@ -121,23 +145,30 @@ def measure(setup: Setup) -> Report:
         k2v = K2V(rig, setup.peers["Garage"])
         for keys in batches(SMALL_COUNT):
             k2v.put_all(keys, VALUE)
-        measurements: dict[str, Callable[[], tuple[float]]] = {
-            f"{RANGE_ROWS} rows among {SMALL_COUNT:,}, Garage K2V": partial(cost, read_k2v_range, k2v.servers, k2v.client, setup.seconds),
-            f"{RANGE_ROWS} rows among {SMALL_COUNT:,}": of(small, Readings.read_range),
-            f"{RANGE_ROWS} rows among {setup.keys:,}": of(large, Readings.read_range),
-            f"{RANGE_ROWS} rows among {SMALL_COUNT:,}, twelve nodes": of(wide, Readings.read_range),
-            f"Index lookup among {setup.keys:,}": of(large, Readings.look_up),
-            f"Index lookup among {SMALL_COUNT:,}": of(small, Readings.look_up),
-            f"Index lookup among {SMALL_COUNT:,}, six nodes": of(middle, Readings.look_up),
-            f"Index lookup among {SMALL_COUNT:,}, twelve nodes": of(wide, Readings.look_up),
-            f"One read among {setup.keys:,}": of(large, Readings.read),
-            f"One read among {SMALL_COUNT:,}": of(small, Readings.read),
-            f"{BATCH_KEYS:,} reads in a batch": of(small, Readings.read_batch),
-            f"{BATCH_KEYS:,} `GYRE.GET`s in a pipeline": of(small, Readings.read_pipeline),
-            "One write": of(small, Readings.write),
-            "One write with two terms": of(small, Readings.write_with_terms),
-            f"{BATCH_KEYS:,} writes in a batch": of(small, Readings.write_batch),
+        small_range = f"{RANGE_ROWS} rows among {SMALL_COUNT:,}"
+        large_range = f"{RANGE_ROWS} rows among {setup.keys:,}"
+        k2v_range = f"{small_range}, Garage K2V"
+        measurements: dict[str, Callable[[], float]] = {
+            k2v_range: partial(read_cost, k2v.servers, k2v.ports, k2v_request, has(RANGE_ROWS, b'"sk":'), setup.seconds),
+            small_range: reads(small, range_request, RANGE_ROWS),
+            large_range: reads(large, range_request, RANGE_ROWS),
+            f"{small_range}, twelve nodes": reads(wide, range_request, RANGE_ROWS),
+            f"Index lookup among {setup.keys:,}": reads(large, lookup_request, 1),
+            f"Index lookup among {SMALL_COUNT:,}": reads(small, lookup_request, 1),
+            f"Index lookup among {SMALL_COUNT:,}, six nodes": reads(middle, lookup_request, 1),
+            f"Index lookup among {SMALL_COUNT:,}, twelve nodes": reads(wide, lookup_request, 1),
+            f"One read among {setup.keys:,}": reads(large, read_request, 1),
+            f"One read among {SMALL_COUNT:,}": reads(small, read_request, 1),
+            f"{BATCH_KEYS:,} reads in a batch": partial(cost, small, Readings.read_batch, setup.seconds),
+            f"{BATCH_KEYS:,} `GYRE.GET`s in a pipeline": partial(cost, small, Readings.read_pipeline, setup.seconds),
+            "One write": partial(cost, small, Readings.write, setup.seconds),
+            "One write with two terms": partial(cost, small, Readings.write_with_terms, setup.seconds),
+            f"{BATCH_KEYS:,} writes in a batch": partial(cost, small, Readings.write_batch, setup.seconds),
         }
-        costs = medians(list(measurements.values()), setup.rounds)
-    rows = [[name, rounded(cpu)] for name, (cpu,) in zip(measurements, costs, strict=True)]
-    return Report([["Request", "Server CPU (µs)"], *rows])
+        costs = dict(zip(measurements, sample(list(measurements.values()), setup.rounds), strict=True))
+    rows = [[name, with_range(rounds, rounded)] for name, rounds in costs.items()]
+    note = (
+        f"A range costs {ratio_with_range(costs[small_range], costs[k2v_range])} times as much as in K2V. Among {setup.keys:,} rows, "
+        f"it costs {ratio_with_range(costs[large_range], costs[small_range])} times as much as among {SMALL_COUNT:,}."
+    )
+    return Report([["Request", "Server CPU (µs)"], *rows], note)

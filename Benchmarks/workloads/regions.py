@@ -14,9 +14,9 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from support.paired import SET, System, alternate
+from support.paired import SET, System, alternate, rate_ratio
 from support.rig import ROOT, Node, Rig, resp_ports
-from support.workload import Report, Setup, rounded
+from support.workload import Report, Setup
 
 
 def region(rig: Rig, name: str, program: str, core: int, home: Path, relays: dict[Node, int]) -> list[Node]:
@@ -85,9 +85,7 @@ def measure(setup: Setup) -> Report:
         median_lag, p99_lag = lag_under_load(linked, setup.rounds * setup.seconds, setup.keys)
     table = [
         ["Measurement", "Result"],
-        ["`SET` without a link (ops/s)", rounded(without_link.per_second)],
-        ["`SET` with a link (ops/s)", rounded(with_link.per_second)],
-        ["Rate ratio", f"{with_link.per_second / without_link.per_second:.2f}"],
+        ["Rate of `SET` with a link ÷ without", rate_ratio(with_link, without_link)],
         ["Median replication lag under this load (ms)", f"{median_lag:.0f}"],
         ["p99 replication lag (ms)", f"{p99_lag:.0f}"],
     ]

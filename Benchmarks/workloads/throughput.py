@@ -1,9 +1,9 @@
 """The throughput of commands, by system and cluster size."""
 
-from support.paired import GET, SET, Load, System, alternate, fill, print_against_baseline
+from support.paired import GET, SET, Figures, Load, System, alternate, fill, median_of, print_against_baseline, rate_ratio
 from support.peers import VALKEY_SYNC, start_valkey
 from support.rig import Rig
-from support.workload import Report, Setup, Table, rounded
+from support.workload import Report, Setup, Table, ratio_with_range, rounded
 
 INCR_AND_EXPIRE = "local~n=redis.call('INCR',KEYS[1])~redis.call('EXPIRE',KEYS[1],3600)~return~n"
 
@@ -33,12 +33,13 @@ def compare(rig: Rig, systems: dict[str, System], loads: list[Load], setup: Setu
     """Compares the second system with the first. A third system is a baseline for the second."""
     for system in systems.values():
         for load in (SET, INCR, HSET):
-            if load in loads:
+            if load is SET or load in loads:
                 fill(rig, system, load.commands, setup.keys)
     first, second, *_ = systems
     table = [["Workload", f"{first} (ops/s)", f"{second} (ops/s)", "Rate ratio", f"{first} p99 (ms)", f"{second} p99 (ms)", "CPU ratio"]]
     for load in loads:
-        base, other, *baselines = alternate(rig, [(system, load) for system in systems.values()], setup)
+        rounds = alternate(rig, [(system, load) for system in systems.values()], setup)
+        base, other, *baselines = (Figures(*median_of(figures)) for figures in rounds)
         for baseline in baselines:
             print_against_baseline(load.title, other, baseline)
         table.append(
@@ -46,7 +47,7 @@ def compare(rig: Rig, systems: dict[str, System], loads: list[Load], setup: Setu
                 load.title,
                 rounded(base.per_second),
                 rounded(other.per_second),
-                f"{other.per_second / base.per_second:.2f}",
+                rate_ratio(rounds[1], rounds[0]),
                 f"{base.p99_ms:.1f}",
                 f"{other.p99_ms:.1f}",
                 f"{other.cpu_microseconds / base.cpu_microseconds:.1f}",
@@ -64,7 +65,8 @@ def start_three_node_systems(rig: Rig, setup: Setup) -> dict[str, System]:
 
 
 def three_nodes(setup: Setup) -> Report:
-    loads = [SET, GET, INCR, HSET, SCRIPT, EXEC, PIPELINED_SET, PIPELINED_HSET, PIPELINED_GET, SINGLE_SET, SINGLE_GET, LARGE_SET]
+    # The workload `peers` measures plain SET and GET.
+    loads = [INCR, HSET, SCRIPT, EXEC, PIPELINED_SET, PIPELINED_HSET, PIPELINED_GET, SINGLE_SET, SINGLE_GET, LARGE_SET]
     with Rig() as rig:
         table = compare(rig, start_three_node_systems(rig, setup), loads, setup)
     ratios = {row[0]: row[table[0].index("Rate ratio")] for row in table}
@@ -79,21 +81,15 @@ def one_node(setup: Setup) -> Report:
         return Report(compare(rig, systems, [SET, GET, INCR, PIPELINED_SET, PIPELINED_GET], setup))
 
 
-def six_nodes(setup: Setup) -> Report:
-    with Rig() as rig:
-        systems = {f"{count} nodes": System.of(rig.cluster(setup.gyre, count)) for count in (3, 6)}
-        return Report(compare(rig, systems, [SET, GET, INCR, EXEC], setup))
-
-
 def cluster_size(setup: Setup) -> Report:
     sizes = (3, 6, 12)
-    table = [["Command", *(f"{size} nodes (µs)" for size in sizes), f"Ratio of {sizes[-1]} to {sizes[-2]} nodes"]]
+    table = [["CPU time per command", *(f"{size} nodes ÷ {sizes[0]} nodes" for size in sizes[1:])]]
     with Rig() as rig:
         systems = [System.of(rig.cluster(setup.gyre, size)) for size in sizes]
         for system in systems:
             fill(rig, system, SET.commands, setup.keys)
         for load in (GET, SET, INCR, EXEC):
             results = alternate(rig, [(system, load) for system in systems], setup)
-            times = [result.cpu_microseconds for result in results]
-            table.append([load.title, *map(rounded, times), f"{times[-1] / times[-2]:.2f}"])
-    return Report(table)
+            smallest, *others = ([one.cpu_microseconds for one in rounds] for rounds in results)
+            table.append([load.title, *(ratio_with_range(times, smallest) for times in others)])
+    return Report(table, summary=table[:3])
