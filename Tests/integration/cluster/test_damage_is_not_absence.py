@@ -27,8 +27,7 @@ from store_damage import (
     wait_until_connected,
 )
 
-# The storage keys of three node records (docs/internals/storage-format.md#node-records).
-OWNER_RECORD = b"\x00\x03"
+# The storage keys of two node records (docs/internals/storage-format.md#node-records).
 RING_RECORD = b"\x00\x15"
 USERS_RECORD = b"\x00\x19"
 
@@ -161,13 +160,6 @@ def test_writes_that_a_power_failure_has_torn_on_all_nodes_need_no_operator(clus
     assert [path for node in nodes for path in node.data.glob("damaged-*")] == []
 
 
-def damage_record(record, node):
-    """Damages the block with the latest version of a node record. Returns the keys of the objects in that block."""
-    table, offset, keys = [block for block in blocks(node.data) if record in block[2]][-1]
-    flip_bit(table, offset + 20)
-    return object_names(keys)
-
-
 @pytest.mark.parametrize("count", [3, 5])
 @pytest.mark.parametrize("is_killed", [False, True], ids=["stopped", "killed"])
 def test_two_nodes_that_have_lost_their_own_records_heal_without_an_operator(cluster, count, is_killed):
@@ -180,7 +172,10 @@ def test_two_nodes_that_have_lost_their_own_records_heal_without_an_operator(clu
         until(lambda: all(copied_table(node) >= int(files_of(node, "table")[-1].stem) for node in nodes[:2]), "the copies are new")
         nodes.kill()
     for node in nodes[:2]:
-        damage_record(OWNER_RECORD, node)
+        damaged = [block for block in blocks(node.data) if any(key[0] == 0 for key in block[2])]
+        assert any(object_names(keys) for _, _, keys in damaged)
+        for table, offset, _ in damaged:
+            flip_bit(table, offset + 20)
     nodes.start()
     assert_served(nodes, values)
     for node in nodes[:2]:
@@ -202,17 +197,19 @@ def accept_loss_of(record, node, values, copies, advice="--accept-loss"):
         until(lambda: path.exists() and (record != USERS_RECORD or b"ops" in path.read_bytes()), "the record is copied")
         outdated = path.read_bytes()
     node.stop()
-    lost = damage_record(record, node)
+    table, offset, keys = [block for block in blocks(node.data) if record in block[2]][-1]
+    flip_bit(table, offset + 20)
     if copies == "outdated":
         path.write_bytes(outdated)
     elif copies == "damaged":
         flip_bit(path, path.stat().st_size - 1)
     node.launch()
-    # With current copies, the node starts by itself, and only the objects in the block are lost.
-    problem(node, "n1 has lost .*--accept-loss" if copies == "current" else f"n1 is waiting because its store is damaged.*{advice}")
-    node.gyre("repair", "--accept-loss", admin=True)
+    # With current copies, the node needs no operator.
+    if copies != "current":
+        problem(node, f"n1 is waiting because its store is damaged.*{advice}")
+        node.gyre("repair", "--accept-loss", admin=True)
     node.wait_until_ready()
-    return {key: value for key, value in values.items() if key not in lost}
+    return {key: value for key, value in values.items() if key not in object_names(keys)}
 
 
 @pytest.mark.parametrize("copies", ["current", "outdated", "damaged"])
@@ -243,7 +240,7 @@ def test_a_node_serves_its_keys_after_the_loss_of_its_ring_is_accepted(cluster, 
 
 
 def test_a_query_shows_no_row_whose_record_is_lost_although_its_entry_has_a_copy(cluster):
-    (node,) = nodes = cluster(1)
+    (node,) = nodes = cluster(1, scrub="1s")
     bucket = "readings@ordered"
     keys = [f"s/{number:04}" for number in range(500)]
     assert all(not is_error(reply) for reply in in_batches(node.client(), [("GYRE.PUT", bucket, key, key) for key in keys]))
