@@ -208,11 +208,13 @@ extension Node {
 
     private func objection(toReplacing old: NodeID) -> String? {
         if self.isBanned { return "\(self.nameOf(self.me)) was removed and cannot replace another node" }
-        if self.repairs.mustRebuild, let first = self.membership.me.replaces {
+        let isOwner = self.baseOwners.contains { $0.node == self.me }
+        // A node that has lost its store while it was on hold has no position to rebuild, so it is still free.
+        if self.repairs.mustRebuild, let first = self.membership.me.replaces, isOwner || self.repairs.isProvisional {
             return "\(self.nameOf(self.me)) is already replacing \(self.nameOf(first)); "
                 + "start another node with: \(self.start) --hold"
         }
-        if self.baseOwners.contains(where: { $0.node == self.me }) {
+        if isOwner {
             return
                 "\(self.nameOf(self.me)) already owns partitions, so it cannot replace another node; "
                 + "start a new node with: \(self.start) --hold"
