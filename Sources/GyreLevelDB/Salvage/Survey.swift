@@ -49,6 +49,10 @@ struct Survey {
         if self.acceptsLoss || self.hasLost(.hints), try self.recountHints() { gaps.mustCompareAll = true }
         if self.acceptsLoss || self.hasLost(.values), self.engine.values.isUsed { try self.restoreValueIndex() }
         let hasTrees = try self.isTreeLogComplete()
+        // Without the trees, every leaf would have to be fetched from all owners, which a rebuild does faster.
+        if !hasTrees, !objects.isEmpty, !self.restored.isEmpty {
+            throw .unusable("a damaged table contained the node's own records and its Merkle trees")
+        }
         if self.acceptsLoss || !hasTrees { self.plan.remove(.checkpoint) }
         if self.acceptsLoss {
             gaps.mustCompareAll = true
