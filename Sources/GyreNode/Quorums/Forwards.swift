@@ -290,7 +290,18 @@ extension Node {
         if let refusal { return self.retryElsewhere(operation, after: refusal) }
         self.noteSlow(operation, isDone: isDone)
         if case .stored = response { self.announce(operation.request, operation.target) }
-        self.answer(operation.target, response)
+        self.answer(
+            operation.target,
+            self.isRefusalOfOwner(response, to: operation)
+                ? .failed(.unavailable(needed: operation.needed, got: 0)) : response)
+    }
+
+    /// Whether a running owner has refused to coordinate, for example because it has lost the key. Its `notMember` would
+    /// tell the client that this node serves no key at all.
+    private func isRefusalOfOwner(_ response: ClientResponse, to operation: ForwardOperation) -> Bool {
+        guard case .failed(.notMember) = response, let name = operation.request.name else { return false }
+        return !self.isRingChanging && self.membership.isAlive(operation.to)
+            && self.allOwners(of: name.token).contains(operation.to)
     }
 
     /// The failure in `response`, if it had no effect and another owner could succeed. A request is retried only once.
