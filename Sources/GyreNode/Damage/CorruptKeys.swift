@@ -59,10 +59,16 @@ struct CorruptKeys {
         return nil
     }
 
+    /// Makes all keys due, and forgets their earlier attempts.
+    mutating func retry(at now: Instant) {
+        for level in self.queues.indices { self.queues[level].removeAll() }
+        for name in self.names { self.schedule(name, Entry(acceptsLoss: self.acceptsLoss(of: name)), at: now) }
+    }
+
     /// Makes all keys due, and lets their heals settle for the remaining copies.
     mutating func acceptLoss(at now: Instant) {
-        for level in self.queues.indices { self.queues[level].removeAll() }
-        for name in self.names { self.schedule(name, Entry(acceptsLoss: true), at: now) }
+        self.entries = self.entries.mapValues { _ in Entry(acceptsLoss: true) }
+        self.retry(at: now)
     }
 
     private mutating func schedule(_ name: ObjectName, _ entry: Entry, at now: Instant) {

@@ -387,6 +387,14 @@ final class Gaps<Host: GapHost & ~Copyable> {
         }
     }
 
+    /// Forgets the failed attempts, because a node that has just connected may have what the others lacked.
+    func retry(at now: Instant) {
+        for partition in self.partitionsWithGaps where self.partitions[partition]?.acceptsLoss == false {
+            self.partitions[partition]?.failures = 0
+        }
+        self.corruptKeys.retry(at: now)
+    }
+
     private func failPeer(_ partition: Int, _ host: inout Host) {
         self.partitions[partition]?.round?.hasFailed = true
         self.finishPeer(partition, vouching: LeafSet(), &host)

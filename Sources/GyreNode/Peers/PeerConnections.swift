@@ -27,6 +27,7 @@ extension Node {
         self.tellRing(to: node, wantsRest: true)
         self.tombstones.interrupt(by: node, &self)
         self.gaps.interrupt(by: node, &self)
+        self.gaps.retry(at: self.now.instant)
     }
 
     mutating func onPeerDown(_ node: NodeID, random: inout SeededRandom) {

@@ -20,9 +20,11 @@ extension StatusSummary {
                 let advice = report.map { $0.obstacle ?? "the node is restarting to repair it" } ?? "see the node's log"
                 problems.append("a file in the store of \(name) is corrupt: \(advice)")
             }
-            if row.report?.damage.isHealingBlocked == true {
+            let obstacle = row.report?.damage.isHealingBlocked == true ? Self.obstacleToHealing(rows) : nil
+            if row.report?.damage.isHealingBlocked == true, obstacle != nil || !Self.areOthersIntact(rows, besides: row)
+            {
                 let lost = report?.lossText(naming: DamageReport.namedMax) ?? "some keys"
-                if let obstacle = Self.obstacleToHealing(rows) {
+                if let obstacle {
                     problems.append("\(name) has lost \(lost), and cannot recover the data while \(obstacle)")
                 } else {
                     problems.append(
@@ -43,6 +45,14 @@ extension StatusSummary {
             }
             return problems
         }
+    }
+
+    /// Whether every key of `row` has another owner, and no other node lacks anything. Healing then succeeds, even if an
+    /// obstacle that has just ended made the last attempts fail.
+    private static func areOthersIntact(_ rows: [Row], besides row: Row) -> Bool {
+        guard let report = row.report, report.replicas > 1, !report.transfers.isRingChanging else { return false }
+        let others = rows.filter { $0.record.node != row.record.node && $0.report != nil }
+        return others.contains { $0.state == "normal" } && others.allSatisfy { $0.shortfall.isSubset(of: .catchingUp) }
     }
 
     /// Why a copy of lost data may exist, but not have arrived; nil if nothing is in the way.

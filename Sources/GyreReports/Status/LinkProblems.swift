@@ -54,6 +54,8 @@ struct LinkProblems {
         let isCutOff: Bool
         var faults: [LinkFault]
         var targets: [String]
+        /// Whether a target has a damaged store, which it repairs with a restart.
+        var isDamaged = false
     }
 
     private var members: [String] {
@@ -80,6 +82,7 @@ struct LinkProblems {
                 }
                 groups[index].faults += alike.map(\.fault)
                 groups[index].targets.append(row.record.name)
+                if !row.shortfall.isDisjoint(with: .damage) { groups[index].isDamaged = true }
             }
         }
         return groups.map(Self.text)
@@ -96,6 +99,7 @@ struct LinkProblems {
         return switch group.faults[0].kind {
         case .certificate: "\(fact): \(Self.certificateAdvice)"
         case .refused: fact
+        case _ where group.isDamaged: "\(fact): if this outlasts the restart that repairs a store, check the network"
         case .silent, .absent: "\(fact): check the network between them"
         }
     }

@@ -13,12 +13,18 @@ from store_damage import (
     FILE_PATTERNS,
     OPTIONS,
     KnownData,
+    assert_served,
+    corrupt_large_values,
     damage_file,
     files_of,
     flip_bit,
+    large_values,
     object_blocks,
     problem,
+    small_values,
+    store,
     total,
+    wait_until_connected,
 )
 
 COMMANDS_PER_SECOND = 100
@@ -285,3 +291,48 @@ def test_two_waiting_nodes_name_the_intact_one_and_recover_from_it(cluster):
     nodes[2].gyre("repair", "--accept-loss", "--node-name", "n1")
     nodes.wait_until_healthy()
     assert nodes[1].client()("MGET", *keys) == keys
+
+
+def test_status_does_not_advise_accepting_a_loss_once_the_intact_node_returns(cluster):
+    nodes = cluster(3)
+    values = store(nodes, large_values(10))
+    nodes.stop()
+    for node in nodes[:2]:
+        corrupt_large_values(node, values)
+        node.start()
+    wait_until_connected(nodes)
+    assert all(is_error(node.client()("GET", key)) for node in nodes[:2] for key in values)
+    for node in nodes[:2]:
+        problem(nodes[0], f"{node.name} has lost [^;]* cannot recover the data while n3 does not respond")
+    nodes[2].launch()
+
+    def is_healthy():
+        status = nodes[0].gyre("status", "--check", code=None)
+        assert "--accept-loss" not in status.stdout
+        return status.code == 0
+
+    until(is_healthy, "the cluster has healed")
+    assert_served(nodes, values)
+
+
+def test_keys_that_two_owners_have_lost_fail_alone_in_a_pipeline(cluster):
+    nodes = cluster(3, hints=0, scrub="5s")
+    keys = list(store(nodes, small_values(500)))
+    nodes[2].stop()
+    assert nodes[0].client()("MSET", *(word for key in keys for word in (key, "newer"))) == "OK"
+    nodes.stop()
+    for node in nodes[:2]:
+        table, offset, _ = [block for block in object_blocks(node) if keys[250] in block[2]][-1]
+        flip_bit(table, offset + 20)
+    nodes.start(wait=False)
+    for node in nodes[:2]:
+        problem(nodes[0], f"{node.name} has lost [^;]* no node can provide a copy")
+    for node in nodes:
+        client = node.client()
+        alone = [client("GET", key) for key in keys]
+        assert all(reply == "newer" or is_error(reply, "UNAVAILABLE") or is_error(reply, "CORRUPT") for reply in alone), set(
+            map(str, alone)
+        )
+        assert 0 < sum(map(is_error, alone)) < len(keys) / 2
+        together = client.pipeline([("GET", key) for key in keys])
+        assert list(map(is_error, together)) == list(map(is_error, alone))
