@@ -224,8 +224,8 @@ struct HTTPRoutes: Sendable {
         guard let authority = request.head.authority, request.headers[.secondHost] == nil,
             let host = HostNames.host(in: authority)
         else { throw .badRequest("the request must have exactly one valid Host header, such as localhost:7401") }
-        guard let address = channel.localAddress?.ipAddress, HostNames.isLoopback(address),
-            !self.hosts.answers(to: host)
+        guard !self.hosts.answers(to: host), let address = channel.localAddress?.ipAddress,
+            HostNames.isLoopback(address)
         else { return }
         throw Refusal(
             .misdirectedRequest, "misdirected",

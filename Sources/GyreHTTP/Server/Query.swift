@@ -16,11 +16,12 @@ struct Query {
     /// Parses `a=1&b=2`. `RequestCheck` refuses names that are unknown or repeated.
     /// - Throws: 400 for invalid escapes or too many parameters.
     init(_ text: Substring) throws(Refusal) {
-        for item in text.split(separator: "&") {
+        for item in text.utf8.split(separator: UInt8(ascii: "&")) {
             guard self.items.count < Self.itemsMax else {
                 throw .badRequest("the query has more than \(Self.itemsMax) parameters")
             }
-            let parts = item.split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+            let parts = item.split(separator: UInt8(ascii: "="), maxSplits: 1, omittingEmptySubsequences: false).map(
+                Substring.init)
             let value = parts.count > 1 ? parts[1] : ""
             guard let name = PercentText.decode(parts[0], plusIsSpace: true),
                 let decoded = PercentText.decode(value, plusIsSpace: true)

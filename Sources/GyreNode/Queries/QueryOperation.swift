@@ -85,16 +85,20 @@ final class QueryOperation {
         var bytes = 0
         var gets = 0
         let countMax = self.request.limit - self.page.rows.count
+        let needsOnlyExistence = self.needsOnlyExistence
+        var taken = 0
+        defer { self.candidates.removeFirst(taken) }
         self.reads.reserveCapacity(min(countMax, self.candidates.count))
-        while self.reads.count < countMax, gets < getsMax, let entry = self.candidates.first {
+        for entry in self.candidates {
+            guard self.reads.count < countMax, gets < getsMax else { break }
             let recordBytes = 1 << Int(entry.sizeClass)
             // A small record is read whole even if only its key is wanted, because such a get can join a read round.
-            let isOfHead = self.needsOnlyExistence && recordBytes > ObjectRecord.largeBytes
+            let isOfHead = needsOnlyExistence && recordBytes > ObjectRecord.largeBytes
             let total = bytes + (isOfHead ? ObjectRecord.largeBytes : recordBytes)
             let isFirst = self.reads.isEmpty && self.page.rows.isEmpty
             guard total <= bytesMax || isFirst && mustTakeOne, self.rowBytes + total <= Self.pageBytesMax || isFirst
             else { break }
-            self.candidates.removeFirst()
+            taken += 1
             if let response = entry.record.flatMap(respond), case .found = response {
                 self.reads.append(Read(position: entry.position, name: nil, isOfHead: false, response: response))
             } else {
@@ -121,16 +125,22 @@ final class QueryOperation {
 
     /// Adds the candidates that exist and have their term to the page. Returns the first failure of a get, which fails the page.
     func takeRows(at now: WallTime) -> Failure? {
+        let termIndex = self.request.range.termIndex
+        let keysOnly = self.request.keysOnly
+        let nothing = ByteBuffer()
         self.page.rows.reserveCapacity(self.page.rows.count + self.reads.count)
-        for read in self.reads {
-            switch read.response {
+        for place in self.reads.indices {
+            switch self.reads[place].response {
             case .found(let record)?:
-                guard let shown = Self.shown(record, isOfHead: read.isOfHead, at: now),
-                    let (term, key) = self.request.range.parts(of: read.position), self.matches(shown, term)
-                else { break }
-                let row = QueryAnswer.Row(key: key, term: term, record: self.request.keysOnly ? ByteBuffer() : shown)
-                self.rowBytes += row.key.readableBytes + row.record.readableBytes
-                self.page.rows.append(row)
+                guard let shown = Self.shown(record, isOfHead: self.reads[place].isOfHead, at: now) else { break }
+                var key = self.reads[place].position
+                var term = nothing
+                if let index = termIndex {
+                    guard let parts = index.parts(of: key), Self.has(parts.term, in: index, shown) else { break }
+                    (term, key) = parts
+                }
+                self.rowBytes += key.readableBytes + (keysOnly ? 0 : shown.readableBytes)
+                self.page.rows.append(QueryAnswer.Row(key: key, term: term, record: keysOnly ? nothing : shown))
             case .notFound?: break
             case let response: return Failure(response ?? .done)
             }
@@ -142,8 +152,7 @@ final class QueryOperation {
     }
 
     /// Whether a sibling that the get has returned has the term. The entry may be that of an expired or replaced one.
-    private func matches(_ record: ByteBuffer, _ term: ByteBuffer) -> Bool {
-        guard let index = self.request.range.termIndex else { return true }
+    private static func has(_ term: ByteBuffer, in index: IndexName, _ record: ByteBuffer) -> Bool {
         let versions = try? Siblings(encoded: record).versions
         return versions?.contains { IndexTerms($0.metadata).contains(term, in: index) } ?? false
     }

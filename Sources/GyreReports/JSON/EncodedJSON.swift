@@ -135,14 +135,18 @@ package struct EncodedJSON: Sendable {
         write(UnsafeBufferPointer(rebasing: bytes[start...]))
     }
 
-    /// The length of a prefix that needs no escaping. It examines 16 bytes at a time.
+    /// The length of a prefix that needs no escaping. It examines eight bytes at a time.
     private static func plainPrefixBytes(of bytes: UnsafeBufferPointer<UInt8>) -> Int {
+        let ones: UInt64 = 0x0101_0101_0101_0101
+        /// Whether any byte of `word` is below `limit`: the subtraction then sets a top bit that was clear.
+        func hasByte(below limit: UInt64, in word: UInt64) -> Bool { (word &- ones &* limit) & ~word & ones << 7 != 0 }
         var count = 0
-        while count + 16 <= bytes.count {
-            let block = UnsafeRawBufferPointer(bytes).loadUnaligned(fromByteOffset: count, as: SIMD16<UInt8>.self)
-            let mask = (block .< 0x20) .| (block .== UInt8(ascii: "\"")) .| (block .== UInt8(ascii: "\\"))
-            guard unsafeBitCast(mask, to: (UInt64, UInt64).self) == (0, 0) else { break }
-            count += 16
+        while count &+ 8 <= bytes.count {
+            let word = UnsafeRawBufferPointer(bytes).loadUnaligned(fromByteOffset: count, as: UInt64.self)
+            guard !hasByte(below: 0x20, in: word), !hasByte(below: 1, in: word ^ ones &* UInt64(UInt8(ascii: "\""))),
+                !hasByte(below: 1, in: word ^ ones &* UInt64(UInt8(ascii: "\\")))
+            else { break }
+            count &+= 8
         }
         return count
     }
