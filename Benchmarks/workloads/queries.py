@@ -27,6 +27,14 @@ BATCH_CLIENTS = 24
 REQUESTS_PER_ROUND = 20_000
 
 
+def range_title(count: int) -> str:
+    return f"{RANGE_ROWS} rows among {count:,}"
+
+
+SMALL_RANGE = range_title(SMALL_COUNT)
+K2V_RANGE = f"{SMALL_RANGE}, Garage K2V"
+
+
 def key(number: int) -> str:
     return f"s{number // GROUP_KEYS}/{number % GROUP_KEYS:04}"
 
@@ -129,46 +137,64 @@ def has(count: int, text: bytes) -> Callable[[bytes], bool]:
     return lambda body: body.count(text) == count
 
 
-def measure(setup: Setup) -> Report:
-    def reads(gyre: Readings, request: Callable[[str], bytes], count: int) -> Callable[[], float]:
-        is_right = has(count, VALUE.encode())
-        return partial(read_cost, gyre.nodes, gyre.ports, lambda: request(random_start(gyre.count)), is_right, setup.seconds)
+def reads(gyre: Readings, request: Callable[[str], bytes], count: int, setup: Setup) -> Callable[[], float]:
+    """Measures requests that return `count` values."""
+    is_right = has(count, VALUE.encode())
+    return partial(read_cost, gyre.nodes, gyre.ports, lambda: request(random_start(gyre.count)), is_right, setup.seconds)
 
+
+def sample_all(measurements: dict[str, Callable[[], float]], setup: Setup) -> dict[str, list[float]]:
+    return dict(zip(measurements, sample(list(measurements.values()), setup.rounds), strict=True))
+
+
+def measure_three_nodes(setup: Setup) -> dict[str, list[float]]:
     def k2v_request() -> bytes:
         return k2v.range_request(random_start(SMALL_COUNT), RANGE_ROWS)
 
     with Rig() as rig:
         large = Readings(rig, setup, 3, setup.keys)
         small = Readings(rig, setup, 3, SMALL_COUNT)
-        middle = Readings(rig, setup, 6, SMALL_COUNT)
-        wide = Readings(rig, setup, 12, SMALL_COUNT)
         k2v = K2V(rig, setup.peers["Garage"])
         for keys in batches(SMALL_COUNT):
             k2v.put_all(keys, VALUE)
-        small_range = f"{RANGE_ROWS} rows among {SMALL_COUNT:,}"
-        large_range = f"{RANGE_ROWS} rows among {setup.keys:,}"
-        k2v_range = f"{small_range}, Garage K2V"
-        measurements: dict[str, Callable[[], float]] = {
-            k2v_range: partial(read_cost, k2v.servers, k2v.ports, k2v_request, has(RANGE_ROWS, b'"sk":'), setup.seconds),
-            small_range: reads(small, range_request, RANGE_ROWS),
-            large_range: reads(large, range_request, RANGE_ROWS),
-            f"{small_range}, twelve nodes": reads(wide, range_request, RANGE_ROWS),
-            f"Index lookup among {setup.keys:,}": reads(large, lookup_request, 1),
-            f"Index lookup among {SMALL_COUNT:,}": reads(small, lookup_request, 1),
-            f"Index lookup among {SMALL_COUNT:,}, six nodes": reads(middle, lookup_request, 1),
-            f"Index lookup among {SMALL_COUNT:,}, twelve nodes": reads(wide, lookup_request, 1),
-            f"One read among {setup.keys:,}": reads(large, read_request, 1),
-            f"One read among {SMALL_COUNT:,}": reads(small, read_request, 1),
+        read_costs: dict[str, Callable[[], float]] = {
+            K2V_RANGE: partial(read_cost, k2v.servers, k2v.ports, k2v_request, has(RANGE_ROWS, b'"sk":'), setup.seconds),
+            SMALL_RANGE: reads(small, range_request, RANGE_ROWS, setup),
+            range_title(setup.keys): reads(large, range_request, RANGE_ROWS, setup),
+            f"Index lookup among {SMALL_COUNT:,}": reads(small, lookup_request, 1, setup),
+            f"Index lookup among {setup.keys:,}": reads(large, lookup_request, 1, setup),
+            f"One read among {SMALL_COUNT:,}": reads(small, read_request, 1, setup),
+            f"One read among {setup.keys:,}": reads(large, read_request, 1, setup),
             f"{BATCH_KEYS:,} reads in a batch": partial(cost, small, Readings.read_batch, setup.seconds),
             f"{BATCH_KEYS:,} `GYRE.GET`s in a pipeline": partial(cost, small, Readings.read_pipeline, setup.seconds),
+        }
+        # The writes come last, because they enlarge the store, and their compactions would be charged to the reads.
+        write_costs: dict[str, Callable[[], float]] = {
             "One write": partial(cost, small, Readings.write, setup.seconds),
             "One write with two terms": partial(cost, small, Readings.write_with_terms, setup.seconds),
             f"{BATCH_KEYS:,} writes in a batch": partial(cost, small, Readings.write_batch, setup.seconds),
         }
-        costs = dict(zip(measurements, sample(list(measurements.values()), setup.rounds), strict=True))
+        return sample_all(read_costs, setup) | sample_all(write_costs, setup)
+
+
+def measure_larger_clusters(setup: Setup) -> dict[str, list[float]]:
+    """These run separately, because 18 idle nodes take a third of a core."""
+    with Rig() as rig:
+        middle = Readings(rig, setup, 6, SMALL_COUNT)
+        wide = Readings(rig, setup, 12, SMALL_COUNT)
+        measurements = {
+            f"{SMALL_RANGE}, twelve nodes": reads(wide, range_request, RANGE_ROWS, setup),
+            f"Index lookup among {SMALL_COUNT:,}, six nodes": reads(middle, lookup_request, 1, setup),
+            f"Index lookup among {SMALL_COUNT:,}, twelve nodes": reads(wide, lookup_request, 1, setup),
+        }
+        return sample_all(measurements, setup)
+
+
+def measure(setup: Setup) -> Report:
+    costs = measure_three_nodes(setup) | measure_larger_clusters(setup)
     rows = [[name, with_range(rounds, rounded)] for name, rounds in costs.items()]
     note = (
-        f"A range costs {ratio_with_range(costs[small_range], costs[k2v_range])} times as much as in K2V. Among {setup.keys:,} rows, "
-        f"it costs {ratio_with_range(costs[large_range], costs[small_range])} times as much as among {SMALL_COUNT:,}."
+        f"A range costs {ratio_with_range(costs[SMALL_RANGE], costs[K2V_RANGE])} times as much as in K2V. Among {setup.keys:,} rows, "
+        f"it costs {ratio_with_range(costs[range_title(setup.keys)], costs[SMALL_RANGE])} times as much as among {SMALL_COUNT:,}."
     )
     return Report([["Request", "Server CPU (µs)"], *rows], note)
