@@ -42,7 +42,7 @@ public final class StorageThreads: Sendable {
     private let longWrites = RequestQueue()
     private let longReads = RequestQueue()
     private let viewReads = RequestQueue()
-    private let indexReads = RequestQueue()
+    private let indexReads = Mailbox()
     /// Signaled when the writer has committed a `LongWrite`, or has ended.
     private let longWriteEnded = DispatchSemaphore(value: 0)
     /// This mailbox stays empty. Closing it stops the `gyre-space` thread.
@@ -89,7 +89,7 @@ public final class StorageThreads: Sendable {
         let bodies: [(String, @Sendable () -> Void)] = [
             ("gyre-writer", self.serveWrites), ("gyre-large", self.prepareWrites), ("gyre-reader", self.serveReads),
             ("gyre-long-write", self.prepareLongWrites), ("gyre-long-read", { self.serve(self.longReads) }),
-            ("gyre-views", { self.serve(self.viewReads) }), ("gyre-index", { self.serve(self.indexReads, nice: 0) }),
+            ("gyre-views", { self.serve(self.viewReads) }), ("gyre-index", self.serveScans),
             ("gyre-watch", self.watchFiles), ("gyre-space", self.keepSpace),
         ]
         for (name, body) in bodies {
@@ -122,7 +122,7 @@ public final class StorageThreads: Sendable {
         guard reads > 0 else { return true }
         guard requests.contains(where: \.isIndexScan) else { return self.reads.append(requests, reads: true) }
         // Queries have their own thread, so that they delay no client's read.
-        for request in requests where request.isIndexScan { self.indexReads.append(request) }
+        guard self.indexReads.append(requests.filter(\.isIndexScan), reads: true) else { return false }
         let others = requests.filter { $0.isRead && !$0.isIndexScan }
         return others.isEmpty || self.reads.append(others, reads: true)
     }
@@ -400,8 +400,8 @@ public final class StorageThreads: Sendable {
 
     /// Serves the reads in `queue`. Each starts again from the beginning, so it uses nothing that the reader thread
     /// found earlier.
-    private func serve(_ queue: RequestQueue, nice increment: Int32 = StorageThreads.longNice) {
-        _ = nice(increment)
+    private func serve(_ queue: RequestQueue) {
+        _ = nice(Self.longNice)
         var scratch = ByteBuffer()
         do throws(StorageFailure) {
             while let request = queue.take(), !self.hasFailed.load(ordering: .relaxed) {
@@ -414,6 +414,25 @@ public final class StorageThreads: Sendable {
                 if case .viewed(let viewed) = outcome { bytes = viewed.bytes }
                 self.answer([StorageReply(tag: request.tag, outcome: outcome)])
                 self.awaitConsumer(ofBytes: bytes)
+            }
+        } catch { self.fail(error) }
+    }
+
+    /// Serves index scans. Those that were queued together are answered together, which wakes the event loop once.
+    private func serveScans() {
+        var requests: [StorageRequest] = []
+        do throws(StorageFailure) {
+            while self.indexReads.take(into: &requests, until: nil) != .closed, !self.hasFailed.load(ordering: .relaxed)
+            {
+                var replies: [StorageReply] = []
+                for case .index(let tag, let range, let countMax) in requests {
+                    replies.append(
+                        StorageReply(tag: tag, outcome: try self.engine.entries(in: range, countMax: countMax)))
+                    if replies.count == Self.readsPerCallMax { self.answer(exchange(&replies, with: [])) }
+                }
+                if !replies.isEmpty { self.answer(replies) }
+                requests.removeAll(keepingCapacity: true)
+                self.awaitConsumer(ofBytes: 0)
             }
         } catch { self.fail(error) }
     }

@@ -67,7 +67,7 @@ final class Queries<Host: QueryHost & ~Copyable> {
         guard let operation = self.operation(tag), case .scanning(var round) = operation.phase,
             round.awaited.contains(node)
         else { return }
-        let isSound = answer.page.answers(round.question)
+        let isSound = node == host.me || answer.page.answers(round.question)
         if !isSound { host.counters.malformedMessages += 1 }
         round.take(isSound ? answer : .refused, from: node, isCurrent: !host.isCatchingUp(node))
         operation.phase = .scanning(round)
@@ -134,13 +134,17 @@ final class Queries<Host: QueryHost & ~Copyable> {
     /// Ends the page, asks for more entries, or reads the next candidates.
     private func advance(_ tag: UInt64, _ host: inout Host) {
         guard let operation = self.operation(tag) else { return }
+        let bucket = operation.request.range.bucket
+        operation.takeCopies(bytesMax: host.options.queryBytesMax - self.reservedBytes, at: host.now.wall) {
+            host.responseIfCurrent($0, in: bucket)
+        }
+        self.reserve(operation.rowBytes, for: operation, &host)
         if operation.isExhausted {
             return self.end(tag, with: .queried(QueryAnswer(rows: operation.page.rows, last: nil)), &host)
         }
         if operation.isFull(at: host.now.instant) { return self.end(tag, with: .queried(operation.page), &host) }
         if operation.candidates.isEmpty { return self.scan(tag, &host) }
 
-        let bucket = operation.request.range.bucket
         let bytes = operation.planReads(
             getsMax: max(1, min(Self.readsMax, host.spareOperations)),
             bytesMax: host.options.queryBytesMax - self.reservedBytes, mustTakeOne: self.reservedBytes == 0

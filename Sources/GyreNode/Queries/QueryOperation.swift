@@ -78,6 +78,32 @@ final class QueryOperation {
             countMax: min(max(self.request.limit - rows, self.examined - rows), IndexPage.entriesMax))
     }
 
+    /// Adds the next candidates to the page while their entries have copies that settle them, and these fit in
+    /// `bytesMax`. `respond` gives the response for a copy.
+    func takeCopies(bytesMax: Int, at now: WallTime, respond: (ByteBuffer) -> ClientResponse?) {
+        let countMax = min(self.request.limit - self.page.rows.count, bytesMax / IndexEntry.recordBytesMax)
+        guard countMax > 0, self.candidates.first?.record != nil else { return }
+        let keysOnly = self.request.keysOnly
+        let nothing = ByteBuffer()
+        var rows = exchange(&self.page.rows, with: [])
+        var taken = 0
+        rows.reserveCapacity(rows.count + min(countMax, self.candidates.count))
+        self.candidates.withUnsafeBufferPointer { entries in
+            while taken < min(countMax, entries.count), self.rowBytes < Self.pageBytesMax - IndexEntry.recordBytesMax,
+                case .found(let record)? = entries[taken].record.flatMap(respond),
+                let shown = Self.shown(record, isOfHead: false, at: now)
+            {
+                self.rowBytes += entries[taken].position.readableBytes + (keysOnly ? 0 : shown.readableBytes)
+                rows.append(
+                    QueryAnswer.Row(key: entries[taken].position, term: nothing, record: keysOnly ? nothing : shown))
+                taken += 1
+            }
+        }
+        self.page = QueryAnswer(rows: rows, last: taken > 0 ? rows.last?.key : self.page.last)
+        self.candidates.removeFirst(taken)
+        self.examined += taken
+    }
+
     /// Takes the next candidates whose records fit in `bytesMax` and in the page. With `mustTakeOne`, the first is
     /// taken whatever its size. `respond` gives the response for a copy of a record. Returns the memory that the reads
     /// may need.

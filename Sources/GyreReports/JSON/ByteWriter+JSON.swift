@@ -12,6 +12,22 @@ extension ByteWriter {
     /// Appends text that needs no escaping.
     mutating func write(raw text: consuming String) { text.withUTF8 { self.writeBytes(UnsafeRawBufferPointer($0)) } }
 
+    /// Appends a number in lower case, with at least `width` digits. `String` would take a tenth of the time of a row.
+    @inline(__always)
+    mutating func write(digitsOf number: UInt64, radix: UInt64 = 10, width: Int = 1) {
+        withUnsafeTemporaryAllocation(byteCount: 20, alignment: 1) { digits in
+            var start = digits.count
+            var rest = number
+            while rest > 0 || digits.count - start < width {
+                let digit = UInt8(truncatingIfNeeded: rest % radix)
+                start -= 1
+                digits[start] = digit &+ (digit < 10 ? UInt8(ascii: "0") : UInt8(ascii: "a") - 10)
+                rest /= radix
+            }
+            self.writeBytes(UnsafeRawBufferPointer(rebasing: digits[start...]))
+        }
+    }
+
     /// Appends a part of a string, escaped but without quotes. The bytes must be valid UTF-8.
     mutating func write(escaping bytes: UnsafeRawBufferPointer) {
         EncodedJSON.escape(bytes.assumingMemoryBound(to: UInt8.self)) { self.writeBytes(UnsafeRawBufferPointer($0)) }

@@ -42,6 +42,11 @@ package struct ValuesDocument: Sendable {
 
     /// Appends one piece, which has a bounded size.
     package func write(piece index: Int, into buffer: inout ByteBuffer) {
+        // A short document needs no copy.
+        if self.pieces.isEmpty, buffer.readableBytes == 0 {
+            buffer = self.open
+            return
+        }
         var writer = ByteWriter(taking: &buffer)
         switch index < self.pieces.count ? self.pieces[index] : .encoded(self.open) {
         case .encoded(let encoded): writer.writeImmutableBuffer(encoded)
@@ -78,6 +83,8 @@ package struct ValuesDocument: Sendable {
     package mutating func append(rows: [QueryAnswer.Row], of request: QueryRequest) throws(Failure) {
         try self.append { document, writer throws(Failure) in
             writer.reserveCapacity(minimumWritableBytes: min(rows.count * Self.usualRowBytes, Self.sliceBytes))
+            // The subscript of an array would copy each row.
+            let rows = rows.span
             for place in rows.indices {
                 writer.write(literal: place == 0 ? "{" : ",{")
                 try document.write(rows[place], of: request, into: &writer)
@@ -130,10 +137,12 @@ package struct ValuesDocument: Sendable {
             return writer.write(raw: ",\"type\":\"\(StoredCollection.Kind(kind).rawValue)\"")
         }
         writer.write(literal: ",\"siblings\":[")
-        for place in siblings.versions.indices {
-            writer.write(literal: place == 0 ? "{" : ",{")
-            self.write(siblings.versions[place], into: &writer)
-            writer.write(literal: "}")
+        siblings.versions.withUnsafeBufferPointer { versions in
+            for place in versions.indices {
+                writer.write(literal: place == 0 ? "{" : ",{")
+                self.write(versions[place], into: &writer)
+                writer.write(literal: "}")
+            }
         }
         writer.write(literal: "]")
         if writer.writerIndex >= Self.sliceBytes { self.close(&writer, before: []) }
@@ -161,16 +170,18 @@ package struct ValuesDocument: Sendable {
         writer.write(literal: "\"vtag\":\"")
         version.writeVtag(into: &writer)
         writer.write(literal: "\",\"modified_ms\":")
-        writer.write(raw: String(version.time.wall.milliseconds))
+        writer.write(digitsOf: version.time.wall.milliseconds)
         writer.write(literal: ",\"ttl_ms\":")
         if let expiry = version.expiry?.milliseconds {
-            writer.write(raw: String(expiry - min(expiry, now.milliseconds)))
+            writer.write(digitsOf: expiry - min(expiry, now.milliseconds))
         } else {
             writer.write(literal: "null")
         }
         writer.write(literal: ",\"content_type\":\"")
-        var type = version.metadata.isEmpty ? "" : String(buffer: version.metadata.contentType)
-        type.withUTF8 { writer.write(escaping: UnsafeRawBufferPointer($0)) }
+        if !version.metadata.isEmpty {
+            var type = String(buffer: version.metadata.contentType)
+            type.withUTF8 { writer.write(escaping: UnsafeRawBufferPointer($0)) }
+        }
         guard !version.metadata.isEmpty, !version.metadata.shownFields.isEmpty else {
             return writer.write(literal: "\",\"content_encoding\":null,\"metadata\":[]")
         }
@@ -228,9 +239,9 @@ extension Version {
     }
 
     fileprivate func writeVtag(into writer: inout ByteWriter) {
-        writer.write(raw: self.dot.node.description)
+        writer.write(digitsOf: self.dot.node.rawValue, radix: 16, width: 16)
         writer.write(literal: "-")
-        writer.write(raw: String(self.dot.counter))
+        writer.write(digitsOf: self.dot.counter)
     }
 }
 
