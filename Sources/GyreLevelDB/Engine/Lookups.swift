@@ -52,7 +52,7 @@ final class Lookups {
         _ items: ArraySlice<Item>, _ body: @escaping @Sendable (Item) -> Found?
     ) -> [Found?] {
         while self.threads.count < items.count - 1,
-            let thread = try? StorageThreads.start("gyre-lookup", self.desk.serve)
+            let thread = try? NamedThread.start("gyre-lookup", self.desk.serve)
         {
             self.threads.append(thread)
         }

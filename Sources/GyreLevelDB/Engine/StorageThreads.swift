@@ -93,7 +93,7 @@ public final class StorageThreads: Sendable {
             ("gyre-watch", self.watchFiles), ("gyre-space", self.keepSpace),
         ]
         for (name, body) in bodies {
-            let thread = try Self.start(name, body)
+            let thread = try NamedThread.start(name, body)
             self.threads.withLock { $0.append(thread) }
         }
     }
@@ -482,35 +482,5 @@ public final class StorageThreads: Sendable {
         self.writes.close(abandoned: true)
         self.engine.database.recordDamage()
         self.onFailure(failure)
-    }
-
-    // MARK: - Threads
-
-    private final class Body {
-        let name: String
-        let run: () -> Void
-        init(_ name: String, _ run: @escaping () -> Void) {
-            self.name = name
-            self.run = run
-        }
-    }
-
-    static func start(_ name: String, _ run: @escaping @Sendable () -> Void) throws(StorageFailure) -> pthread_t {
-        var thread = pthread_t()
-        let body = Unmanaged.passRetained(Body(name, run))
-        let result = pthread_create(
-            &thread, nil,
-            { argument in
-                guard let argument else { return nil }
-                let body = Unmanaged<Body>.fromOpaque(argument).takeRetainedValue()
-                Files.nameThread(body.name)
-                body.run()
-                return nil
-            }, body.toOpaque())
-        guard result == 0 else {
-            body.release()
-            throw StorageFailure("cannot start the thread \(name): \(String(cString: strerror(result)))")
-        }
-        return thread
     }
 }
