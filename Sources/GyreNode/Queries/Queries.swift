@@ -29,8 +29,8 @@ protocol QueryHost: NodeContext, ~Copyable {
 /// Coordinates queries (docs/internals/queries.md).
 ///
 /// A page alternates between two steps. The owners' indexes give candidates, and a quorum read of each decides whether
-/// it is a row. That is an ordinary get, unless the entries agree on a copy of the record. Answers are only recorded when they arrive. The page continues at the end of the node's step,
-/// so that the code of gets is never reentered.
+/// it is a row. That is an ordinary get, unless the entries agree on a copy of the record. Answers are only recorded
+/// when they arrive. The page continues at the end of the node's step, so that the code of gets is never reentered.
 final class Queries<Host: QueryHost & ~Copyable> {
     /// The maximum number of gets that one page has in flight.
     private static var readsMax: Int { 256 }
@@ -135,6 +135,8 @@ final class Queries<Host: QueryHost & ~Copyable> {
     private func advance(_ tag: UInt64, _ host: inout Host) {
         guard let operation = self.operation(tag) else { return }
         let bucket = operation.request.range.bucket
+        // The rows take the place of the memory that was reserved for the scan.
+        self.reserve(operation.rowBytes, for: operation, &host)
         operation.takeCopies(bytesMax: host.options.queryBytesMax - self.reservedBytes, at: host.now.wall) {
             host.responseIfCurrent($0, in: bucket)
         }
@@ -143,7 +145,13 @@ final class Queries<Host: QueryHost & ~Copyable> {
             return self.end(tag, with: .queried(QueryAnswer(rows: operation.page.rows, last: nil)), &host)
         }
         if operation.isFull(at: host.now.instant) { return self.end(tag, with: .queried(operation.page), &host) }
-        if operation.candidates.isEmpty { return self.scan(tag, &host) }
+        if operation.candidates.isEmpty {
+            let bytes = operation.scanBytes
+            guard bytes == 0 || self.reservedBytes == 0 || self.reservedBytes + bytes <= host.options.queryBytesMax
+            else { return self.endOrAwaitMemory(operation, tag, &host) }
+            self.reserve(operation.rowBytes + bytes, for: operation, &host)
+            return self.scan(tag, &host)
+        }
 
         let bytes = operation.planReads(
             getsMax: max(1, min(Self.readsMax, host.spareOperations)),
@@ -152,12 +160,16 @@ final class Queries<Host: QueryHost & ~Copyable> {
         if !operation.reads.isEmpty {
             self.reserve(operation.rowBytes + bytes, for: operation, &host)
             self.read(operation.reads.indices, of: operation, tag, &host)
-        } else if operation.examined > 0 {
-            self.end(tag, with: .queried(operation.page), &host)
         } else {
-            operation.phase = .awaitingMemory
-            self.awaitingMemory.append(tag)
+            self.endOrAwaitMemory(operation, tag, &host)
         }
+    }
+
+    /// Handles a page whose next step does not fit in memory. The page ends short if it has made progress.
+    private func endOrAwaitMemory(_ operation: QueryOperation, _ tag: UInt64, _ host: inout Host) {
+        guard operation.examined == 0 else { return self.end(tag, with: .queried(operation.page), &host) }
+        operation.phase = .awaitingMemory
+        self.awaitingMemory.append(tag)
     }
 
     private func scan(_ earlierTag: UInt64, _ host: inout Host) {

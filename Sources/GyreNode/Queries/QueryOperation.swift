@@ -70,13 +70,20 @@ final class QueryOperation {
             || self.examined > 0 && now >= self.endsShortAt
     }
 
-    /// The request for the next entries. It grows with the number of candidates that were no rows.
-    var nextQuestion: IndexQuestion {
+    /// The number of entries to request next. It grows with the number of candidates that were no rows.
+    private var nextCount: Int {
         let rows = self.page.rows.count
-        return IndexQuestion(
-            range: self.page.last.map(self.request.range.after) ?? self.request.range,
-            countMax: min(max(self.request.limit - rows, self.examined - rows), IndexPage.entriesMax))
+        return min(max(self.request.limit - rows, self.examined - rows), IndexPage.entriesMax)
     }
+
+    /// The request for the next entries.
+    var nextQuestion: IndexQuestion {
+        IndexQuestion(
+            range: self.page.last.map(self.request.range.after) ?? self.request.range, countMax: self.nextCount)
+    }
+
+    /// The memory that the copies of records in the next entries may take.
+    var scanBytes: Int { self.request.range.termIndex == nil ? self.nextCount * IndexEntry.recordBytesMax : 0 }
 
     /// Adds the next candidates to the page while their entries have copies that settle them, and these fit in
     /// `bytesMax`. `respond` gives the response for a copy.
@@ -163,7 +170,8 @@ final class QueryOperation {
                 var term = nothing
                 if let index = termIndex {
                     guard let parts = index.parts(of: key), Self.has(parts.term, in: index, shown) else { break }
-                    (term, key) = parts
+                    term = parts.term
+                    key = parts.key
                 }
                 self.rowBytes += key.readableBytes + (keysOnly ? 0 : shown.readableBytes)
                 self.page.rows.append(QueryAnswer.Row(key: key, term: term, record: keysOnly ? nothing : shown))
