@@ -75,7 +75,7 @@ enum TableExport {
         try await cluster.list(bucket: bucket) { page in
             let names = try page.filter { seen.insert(SourceKey(0, $0).digest).inserted }.map {
                 try objectName(bucket, KeyText($0))
-            }
+            }.filter { !RestoreNote.isPage($0) }
             try await cluster.readWhole(names: names) { place, response, time in
                 var rows = try Self.rows(in: response, key: names[place].key, at: time.milliseconds)
                 // Without this mark, an import would give a permanent key the bucket's default TTL.

@@ -20,9 +20,10 @@ struct OmittedBuckets {
             let buckets = try await cluster.retries.run {
                 try await cluster.client.allBucketsByCounts(timeout: cluster.client.options.timeout)
             }
-            self.names = buckets.filter(\.hasKeys).map(\.bucket.name).filter {
-                !(exported + RedisDatabases.internalBuckets).contains(ByteBuffer(string: $0))
+            let others = buckets.filter(\.hasKeys).map(\.bucket.name).filter {
+                !exported.contains(ByteBuffer(string: $0))
             }
+            self.names = try await cluster.removingInternal(others)
         } catch let error as GyreError where error.isDenied {
             warn(of: ["other buckets, if there are any, are not exported; naming them requires the grant list:*"])
         }
@@ -43,7 +44,21 @@ struct OmittedBuckets {
 
 extension RedisDatabases {
     /// The buckets in which Gyre stores the segments of long lists and its cache of scripts.
-    fileprivate static let internalBuckets = [SegmentID.bucket, ScriptKeys.bucket]
+    private static let internalBuckets = [SegmentID.bucket, ScriptKeys.bucket]
+
+    /// Removes the buckets that contain only Gyre's own data.
+    fileprivate func removingInternal(_ buckets: [String]) async throws -> [String] {
+        let buckets = buckets.filter { !Self.internalBuckets.contains(ByteBuffer(string: $0)) }
+        guard buckets.contains(RestoreNoteKeys.bucket) else { return buckets }
+        var hasOnlyNotes = true
+        try await self.list(bucket: RestoreNoteKeys.bucket) { page in
+            hasOnlyNotes = try page.allSatisfy {
+                RestoreNote.isPage(try objectName(RestoreNoteKeys.bucket, KeyText($0)))
+            }
+            return hasOnlyNotes
+        }
+        return hasOnlyNotes ? buckets.filter { $0 != RestoreNoteKeys.bucket } : buckets
+    }
 
     /// Returns the names of all buckets with keys, sorted.
     func allBuckets() async throws -> [String] {
@@ -56,12 +71,13 @@ extension RedisDatabases {
             names.formUnion(page.names)
             cursor = page.cursor
         } while cursor != nil
-        return try names.subtracting(Self.internalBuckets).map { name in
+        let texts = try names.map { name in
             guard let text = String(validating: name.readableBytesView, as: UTF8.self) else {
                 throw InputError(
                     "cannot export the bucket \(KeyText(name).word), because its name is not UTF-8; use 'gyre backup'")
             }
             return text
-        }.sorted()
+        }
+        return try await self.removingInternal(texts.sorted())
     }
 }

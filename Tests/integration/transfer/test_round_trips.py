@@ -52,6 +52,20 @@ def test_all_buckets_survive_a_round_trip(cluster, tmp_path, name):
     assert shown == source.http("GET", MAP).json()["value"] and (shown["visits_counter"], shown["zip_register"]) == (3, "2")
 
 
+def test_the_notes_of_a_restore_are_not_exported(cluster, tmp_path):
+    (source,), (target,) = (cluster(1, prefix=prefix, replicas=1, partitions=8) for prefix in ("source", "target"))
+    source.gyre("put", "cart", "apples")
+    source.gyre("backup", tmp_path / "backup")
+    target.gyre("restore", tmp_path / "backup")
+    assert target.gyre("keys", "--bucket=gyre").stdout.startswith("restored/")
+
+    assert target.json("export", tmp_path / "default.jsonl")["omitted_buckets"] == []
+    assert target.gyre("export", tmp_path / "all.jsonl", "--all-buckets").stdout == "exported: 1 key from 1 bucket\n"
+    target.gyre("put", "--bucket=gyre", "restored/by hand", "pears")
+    assert target.json("export", tmp_path / "other.jsonl", code=2)["omitted_buckets"] == ["gyre"]
+    assert sorted(json.loads(row)["key"] for row in rows(target)) == ["cart", "restored/by hand"]
+
+
 def test_the_counters_of_a_map_survive_an_rdb_file_that_redis_loads(cluster):
     (source,), (target,) = (cluster(1, prefix=prefix, replicas=1, partitions=8) for prefix in ("source", "target"))
     redis = cluster.redis(start=False)
