@@ -11,9 +11,9 @@ struct MemberProblems {
     /// N, or 0 if no node responded.
     private let replicas: Int
 
-    init(_ rows: [StatusSummary.Row], replicas: Int) {
+    init(_ rows: [StatusSummary.Row]) {
         self.rows = rows.filter { $0.state != "removed" }
-        self.replicas = replicas
+        self.replicas = rows.lazy.compactMap(\.report).first.map { Int($0.replicas) } ?? 0
     }
 
     /// The argument that identifies a member in a command: its name, or its node ID if several members share the name.
@@ -127,24 +127,34 @@ struct MemberProblems {
         let node = isNameShared ? "\(name) at \(row.record.address) (another node has the same name)" : name
         guard row.mayBeRemoved else { return "\(node) is down: start it" }
         guard row.record.state.ownsRanges else { return "\(node) is down: start it, or run 'gyre remove \(argument)'" }
+        guard !othersDown.isEmpty else {
+            return "\(node) is down: start it, or if it is permanently lost, \(self.remedy(forLossOf: row))"
+        }
+        let first = self.leavesTooFew(row) ? "start another node and then " : ""
+        return "\(node) is down: start it, or if it is permanently lost, start a new node with --hold and run "
+            + "'gyre replace \(argument) --with NEW', which copies its data even while another node is down. "
+            + "Otherwise, \(first)run 'gyre remove \(argument)'"
+    }
+
+    /// What to do if the member of `row` is permanently lost.
+    func remedy(forLossOf row: StatusSummary.Row) -> String {
+        self.replacement(of: row)
+            ?? (self.leavesTooFew(row)
+                ? "add a node to replace it" : "run 'gyre remove \(self.argument(for: row.record))'")
+    }
+
+    /// Whether a removal of the member of `row` would be refused, because fewer than N owners would remain.
+    private func leavesTooFew(_ row: StatusSummary.Row) -> Bool {
         let left = self.rows.count { other in
             other.record.node != row.record.node
                 && (other.record.state == .normal || other.state == "joining" && !other.record.isHeld)
         }
-        let first = left < self.replicas ? "start another node and then " : ""
-        let removal = "\(first)run 'gyre remove \(argument)'"
-        guard !othersDown.isEmpty else {
-            let remedy = self.replacement(of: row) ?? (left < self.replicas ? "add a node to replace it" : removal)
-            return "\(node) is down: start it, or if it is permanently lost, \(remedy)"
-        }
-        return "\(node) is down: start it, or if it is permanently lost, start a new node with --hold and run "
-            + "'gyre replace \(argument) --with NEW', which copies its data even while another node is down. "
-            + "Otherwise, \(removal)"
+        return row.record.state.ownsRanges && left < self.replicas
     }
 
     /// The advice to replace the owner of `row` with a node that is waiting to join; nil if there is none. Unlike a
     /// removal, this copies the data first.
-    func replacement(of row: StatusSummary.Row) -> String? {
+    private func replacement(of row: StatusSummary.Row) -> String? {
         guard row.state != "joining", let new = self.rows.first(where: { $0.state == "joining" && !$0.isLost }) else {
             return nil
         }

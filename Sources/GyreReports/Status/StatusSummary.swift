@@ -175,9 +175,7 @@ package struct StatusSummary: Sendable {
             guard let row = rows.first(where: { $0.record.node == node }) else { return "\(node) responds" }
             if row.isUp { return nil }
             guard row.mayBeRemoved else { return "all nodes can reach \(row.record.name)" }
-            let members = MemberProblems(rows, replicas: 0)
-            let remedy = members.replacement(of: row) ?? "run 'gyre remove \(members.argument(for: row.record))'"
-            return "\(row.record.name) responds: start it, or \(remedy)"
+            return "\(row.record.name) responds: start it, or \(MemberProblems(rows).remedy(forLossOf: row))"
         }
         let problems = late.map { "the ring cannot change until \($0)" } + PausedFetches(status, change).problems
         guard problems.isEmpty else { return problems }
@@ -186,7 +184,7 @@ package struct StatusSummary: Sendable {
 
     private static func problems(_ rows: [Row], _ status: ClusterStatus, _ damage: [NodeID: DamageReport]) -> [String] {
         var problems = Self.degradedNodes(rows) + Self.foundingWaits(rows) + LinkProblems(rows).texts
-        problems += MemberProblems(rows, replicas: status.reports.first.map { Int($0.replicas) } ?? 0).texts
+        problems += MemberProblems(rows).texts
         problems += Self.missingQuorums(rows) + Self.longContexts(rows, damage)
         let down = rows.filter { $0.state == "down" }.map(\.record.name)
         if rows.contains(where: \.isLost), rows.allSatisfy({ $0.isLost || ["joining", "removed"].contains($0.state) }) {

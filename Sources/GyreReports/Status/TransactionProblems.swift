@@ -7,7 +7,7 @@ extension StatusSummary {
     static func openTransactions(_ rows: [Row]) -> [String] {
         var deciders: [String: Set<String>] = [:]
         var ages: [String: UInt64] = [:]
-        let members = MemberProblems(rows, replicas: 0)
+        let members = MemberProblems(rows)
         let removable = Set(rows.filter(\.mayBeRemoved).map { members.argument(for: $0.record) })
         for wait in rows.compactMap(\.report).flatMap(\.transactions.waits) {
             let id = hexadecimal(wait.transaction)

@@ -93,3 +93,15 @@ def test_a_rebuild_waits_for_a_node_that_died_before_it_had_handed_over(cluster)
     assert nodes[4].wait_for_exit() == 0
     nodes.wait_until_healthy()
     assert nodes[0].client().pipeline([["GET", key] for key in KEYS]) == KEYS
+
+
+def test_the_status_of_a_blocked_leave_advises_no_removal_that_would_be_refused(cluster):
+    faults = Faults(cluster)
+    nodes = cluster(4, env=faults.env)
+    with faults.hung_disk(nodes[2]):
+        nodes[3].gyre("leave", "n4", admin=True)
+        until(lambda: "the ring is changing" in status(nodes[0])["problems"], "the leave has been proposed")
+        nodes[2].kill()
+    advice = "the ring cannot change until n3 responds: start it, or add a node to replace it"
+    until(lambda: advice in status(nodes[0])["problems"], "the status names n3")
+    assert "only 2 nodes would remain" in nodes[0].gyre("remove", "n3", admin=True, code=64).stderr
