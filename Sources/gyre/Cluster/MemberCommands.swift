@@ -60,7 +60,7 @@ struct JoinCommand: AsyncParsableCommand {
                             ?? false
                     }
                     try await waiter.wait("join \(name)") { status in
-                        status.members.contains { $0.name == name && $0.state == .normal }
+                        status.members.first { $0.node == status.successor(of: record.node) }?.state == .normal
                     }
                 }
                 return announce(
@@ -263,7 +263,7 @@ struct ReplaceCommand: AsyncParsableCommand {
                 try await waiter.wait("replace \(self.old)") {
                     status in
                     status.members.first { $0.node == old }?.state == .removed
-                        && status.members.first { $0.node == new }?.state == .normal
+                        && status.members.first { $0.node == status.successor(of: new) }?.state == .normal
                 }
             }
             announce(

@@ -63,6 +63,15 @@ def test_a_join_and_a_change_of_n_are_canceled(cluster):
     assert_kept(nodes[3])
 
 
+def test_a_join_is_awaited_by_node_id(cluster):
+    nodes = start(cluster, 3)
+    joiner = add_held_node(nodes)
+    node_id = members(nodes[0])["n4"]["node"]
+    assert nodes[0].gyre("join", node_id, "--wait", admin=True).stdout == f"{node_id} has joined\n"
+    assert members(nodes[0])["n4"]["share"] > 0
+    assert_kept(joiner)
+
+
 def test_a_leave_is_withdrawn_before_it_starts_but_not_after_the_ring_has_changed(cluster):
     faults = Faults(cluster)
     nodes = cluster(5, partitions=512, env=faults.env)
