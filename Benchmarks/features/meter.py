@@ -1,6 +1,5 @@
 """Measures the CPU time and the network traffic of an action."""
 
-import re
 import resource
 import time
 from collections.abc import Callable
@@ -8,7 +7,7 @@ from typing import NamedTuple
 
 from .actions import Action, Interface, Step
 from .session import Session
-from .store import Store
+from .store import Store, traffic_bytes
 
 # Replicas can still be working after a reply, and the kernel updates a thread's CPU time only when the thread stops running.
 SETTLE_SECONDS = 0.001
@@ -28,10 +27,6 @@ def cpu_seconds(store: Store, interface: Interface) -> float:
         children = resource.getrusage(resource.RUSAGE_CHILDREN)
         seconds += children.ru_utime + children.ru_stime
     return seconds
-
-
-def traffic_bytes(info: bytes) -> int:
-    return sum(map(int, re.findall(rb"total_net_(?:input|output)_bytes:(\d+)", info)))
 
 
 def usage_during(work: Callable[[], None], store: Store, interface: Interface) -> Usage:

@@ -1,5 +1,6 @@
 """The servers that a row is measured on."""
 
+import re
 import time
 from collections.abc import Sequence
 from typing import Any
@@ -14,6 +15,8 @@ TIMEOUT_SECONDS = 600
 # Three idle nodes use about a quarter of this share of a core.
 IDLE_SHARE_MAX = 0.25
 IDLE_CHECK_SECONDS = 0.02
+# Gossip alone takes less than half of this.
+QUIET_BYTES_PER_SECOND = 5000
 
 
 def check_reply(command: Command, reply: object) -> None:
@@ -31,6 +34,10 @@ def run_commands(client: Client, commands: Sequence[Command]) -> Any:
         assert reply is not None, f"{command[0]} found no value"
         check_reply(command, reply)
     return replies[-1]
+
+
+def traffic_bytes(info: bytes) -> int:
+    return sum(map(int, re.findall(rb"total_net_(?:input|output)_bytes:(\d+)", info)))
 
 
 class Store:
@@ -69,7 +76,15 @@ class GyreStore(Store):
         """Restarts all nodes, which empties their caches."""
         self.nodes.stop()
         self.nodes.start()
+        # The nodes compare their partitions soon after a start, which takes little CPU time but much traffic.
+        until(self._is_quiet, "the nodes have compared their partitions", TIMEOUT_SECONDS)
         self.wait_until_idle()
+
+    def _is_quiet(self) -> bool:
+        with self.client() as client:
+            before = traffic_bytes(client("INFO", "stats"))
+            time.sleep(1)
+            return traffic_bytes(client("INFO", "stats")) - before < QUIET_BYTES_PER_SECOND
 
     def replace_with_empty_cluster(self) -> None:
         self.nodes.kill()
