@@ -3,6 +3,7 @@ import GyreBase
 import GyreCausality
 import GyreLevelDB
 import GyreStorage
+import GyreSystem
 import NIOCore
 import Testing
 
@@ -165,11 +166,15 @@ private final class LayeredDirectory {
         }
         let error = #expect(throws: DataDirectoryError.self) { try layered.open() }
         #expect(error?.description.contains("is missing") == true)
+        let lossTime = WallTime.current
         try ClosedDirectory(path: layered.path).acceptLoss()
         let directory = try layered.open()
         #expect(try layered.check(directory) == 0)
         #expect(directory.engine.recovered.gaps.mustCompareAll)
         #expect(directory.engine.recovered.counterFloor >= 1 << 32)
+        // A lost write may have leased the ballots of that moment, however old the stored ceiling is.
+        let ceiling = directory.engine.recovered.ballots?.peekInteger(as: UInt64.self) ?? 0
+        #expect(ceiling > (lossTime.milliseconds + 2_000) * 1_000_000)
     }
 }
 

@@ -297,7 +297,7 @@ struct Survey {
     private mutating func skipLostLeases() throws(StoreRepairError) {
         let leased = try self.lastBody(of: .lease)?.peekInteger(as: UInt64.self) ?? 0
         self.plan.set(.lease, to: ByteBuffer(integer: DotClock.leaseAfterLoss(leased: leased, at: .current)))
-        guard let ceiling = try self.lastBody(of: .ballots)?.peekInteger(as: UInt64.self) else { return }
-        self.plan.set(.ballots, to: ByteBuffer(integer: ceiling + 1 << 32))
+        let ceiling = try self.lastBody(of: .ballots)?.peekInteger(as: UInt64.self) ?? 0
+        self.plan.set(.ballots, to: ByteBuffer(integer: BallotClock.ceilingAfterLoss(leased: ceiling, at: .current)))
     }
 }

@@ -15,8 +15,6 @@ struct BallotCounter {
     private static let leaseSpan: UInt64 = 2_000_000_000
     /// The counter is sent to the other nodes if it is this far ahead of the cluster time.
     private static let leadMax: UInt64 = 50_000_000
-    /// Caps the cluster time at the year 2262, so that half of the counter's range remains even after a wrong clock.
-    private static let wallMillisecondsMax = UInt64(Int64.max) / 1_000_000
 
     private let proposer: UInt64
     private var lastIssued: UInt64 = 0
@@ -52,13 +50,13 @@ struct BallotCounter {
 
     /// The counter's current value.
     mutating func reading(at now: Now) -> UInt64 {
-        self.observe(Self.nanoseconds(now.wall), at: now.instant)
+        self.observe(BallotClock.number(at: now.wall), at: now.instant)
         return max(self.advanced(to: now.instant), self.lastIssued)
     }
 
     /// Whether the counter is so far ahead of the cluster time that the other nodes must be told its value.
     mutating func isAhead(at now: Now) -> Bool {
-        self.reading(at: now) > Self.nanoseconds(now.wall) + Self.leadMax
+        self.reading(at: now) > BallotClock.number(at: now.wall) + Self.leadMax
     }
 
     /// A ballot that is higher than all that this node has issued or seen.
@@ -90,10 +88,6 @@ struct BallotCounter {
 
     private func advanced(to now: Instant) -> UInt64 {
         Self.sum(self.anchor, UInt64(clamping: now.since(self.anchoredAt).nanoseconds))
-    }
-
-    private static func nanoseconds(_ wall: WallTime) -> UInt64 {
-        min(wall.milliseconds, Self.wallMillisecondsMax) * 1_000_000
     }
 
     private static func sum(_ a: UInt64, _ b: UInt64) -> UInt64 { a > .max - b ? .max : a + b }

@@ -135,9 +135,8 @@ struct SimDisk: Sendable {
         gaps.mustCompareAll = true
         gaps.mayHaveRevived = true
         self.engine.set(.gaps, to: gaps.body)
-        if let ceiling = recovered.ballots?.peekInteger(as: UInt64.self) {
-            self.engine.set(.ballots, to: ByteBuffer(integer: ceiling + 1 << 32))
-        }
+        let ceiling = recovered.ballots?.peekInteger(as: UInt64.self) ?? 0
+        self.engine.set(.ballots, to: ByteBuffer(integer: BallotClock.ceilingAfterLoss(leased: ceiling, at: now)))
         var replies: [StorageReply] = []
         let lease = StorageRequest.lease(
             StorageTag(rawValue: 0), ceiling: DotClock.leaseAfterLoss(leased: recovered.counterFloor, at: now))
