@@ -230,7 +230,7 @@ struct RedisCommandTests {
                         ["CONFIG", "GET", "databases", "MaxMemory*", "notify-keyspace-events", "timeout"],
                         pairs(
                             "databases", "16", "maxmemory", "0", "maxmemory-policy", "noeviction",
-                            "notify-keyspace-events", "gxKE", "timeout", "0")
+                            "notify-keyspace-events", "", "timeout", "0")
                     ),
                     (["CONFIG", "GET", "proto-max-bulk-len"], pairs("proto-max-bulk-len", "41943040")),
                     (["CONFIG", "GET", "appendonly", "port"], pairs("appendonly", "yes", "port", "\(test.resp)")),

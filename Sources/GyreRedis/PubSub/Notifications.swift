@@ -30,17 +30,15 @@ struct NotificationSetting: Comparable {
 
     func contains(_ letter: Character) -> Bool { self.letters.contains(letter) }
 
-    /// The value as Redis shows it. The default names the classes of `del` and `expired`, because libraries check for
-    /// them.
+    /// The value as Redis shows it.
     var text: String {
-        guard self.setAt > 0 else { return "gxKE" }
-        return (self.letters.isSuperset(of: Self.all) ? "A" : Self.all.filter(self.contains))
+        (self.letters.isSuperset(of: Self.all) ? "A" : Self.all.filter(self.contains))
             + "KE".filter(self.contains)
     }
 
     func encode(into writer: inout ByteWriter) {
         writer.writeVarint(self.setAt)
-        writer.writeCounted(self.setAt > 0 ? self.text : "")
+        writer.writeCounted(self.text)
     }
 
     init?(decoding reader: inout ByteReader) {
