@@ -54,9 +54,10 @@ extension BucketDocument {
         guard let least = minimum.resolved(replicas: replicas), let record = report.buckets.first else { return }
         let standard = report.standardQuorums(of: record.name.bytes)
         var properties = record.properties
-        // A client that reads the properties, edits `w` and writes them back also sends the default `dw`. Ignore that
-        // value, so that it does not undo the edit.
-        if isSentBack, !includingReads, minimum == .count(UInt8(clamping: standard.writes)),
+        // A client that reads the properties, edits `w` and writes them back also sends the `dw` that it has read.
+        // Ignore that value, so that it does not undo the edit.
+        let shown = properties.writes == .standard ? .count(UInt8(clamping: standard.writes)) : properties.writes
+        if isSentBack, !includingReads, minimum == shown,
             changes.contains(where: { if case .writes = $0 { true } else { false } })
         {
             return

@@ -103,3 +103,5 @@ def test_bucket_properties_raise_the_quorums(cluster):
     assert change("e", **defaults | {"dw": "quorum", "rw": "quorum"}) == (204, 2, 2)
     assert change("e", **defaults | {"w": 1}) == (204, 2, 1)
     assert change("e", **defaults | {"dw": 3}) == (204, 2, 3)
+    assert change("e", **read("e") | {"w": 1}) == (204, 2, 1)
+    assert change("b", **read("b") | {"w": 2}) == (204, 2, 2)
