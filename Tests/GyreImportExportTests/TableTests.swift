@@ -113,7 +113,7 @@ struct TableTests {
         ("key,value\n,1\n", "line 2: key is missing"),
         ("key,value,expires_at\na,1,01/02/2030\n", "line 2: expires_at:"),
         ("key,value,expires_at\na,1,2030-02-30T00:00:00Z\n", "line 2: expires_at:"),
-        ("key,value,expires_at\na,1,1900000000\n", "line 2: expires_at:"),
+        ("key,value,expires_at\na,1,1900000000\n", "line 2: expires_at: the timestamp 1900000000 appears to be in s"),
         (#"{"key":"a","value":"#, "line 1: the JSON is truncated"),
         (#"{"key":"a","value":[1]}"#, "line 1: value: an array or"),
         (#"{"key":"a","value_base64":"A"}"#, "line 1: value_base64: \"A\" is not"),

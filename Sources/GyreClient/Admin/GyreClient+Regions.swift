@@ -63,7 +63,11 @@ extension GyreClient {
         if let reason = region.flatMap(RegionRecord.objection) { throw GyreError(.badRequest, reason) }
         let (deadline, before) = (ContinuousClock.now + timeout, try await self.bucket(bucket))
         // Let the regions catch up first, while the old home still accepts writes.
-        if !force, let region, before.home ?? region != region { try await self.waitForRegions(timeout: timeout) }
+        if !force, let region, let home = before.home, home != region {
+            do { try await self.waitForRegions(timeout: timeout) } catch {
+                throw error.code == .timeout ? Self.unmoved(bucket, from: home) : error
+            }
+        }
         let change = BucketChange.home(region.map { BucketHome($0, isMoving: !force) })
         var now = try Self.bucket(in: await self.ask(BucketQuestion.set(Self.bucketName(bucket), [change])))
         while now.isHomeMoving || now.home != region {
@@ -82,5 +86,15 @@ extension GyreClient {
             }
         }
         return now
+    }
+
+    private static func unmoved(_ bucket: String, from home: String) -> GyreError {
+        let advice =
+            "wait until all nodes of all regions are up. If \(home) is down and you can do without its latest writes"
+        var error = GyreError(
+            .timeout, "the home of bucket \(bucket) is still \(home), because the regions have not caught up in time",
+            try: "\(advice), force the move")
+        error.commandHint = "\(advice), add --force"
+        return error
     }
 }

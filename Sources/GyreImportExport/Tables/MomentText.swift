@@ -13,7 +13,13 @@ enum MomentText {
     }
 
     static func read(_ text: String) throws -> UInt64 {
-        if let number = Int64(text), number >= Self.year1973 { return UInt64(number) }
+        if let number = Int64(text), number >= 0 {
+            guard number >= Self.year1973 else {
+                throw TableError(
+                    "the timestamp \(number) appears to be in seconds; use milliseconds since 1970, or a date and time")
+            }
+            return UInt64(number)
+        }
         guard let moment = RFC3339.parse(text) ?? RFC3339.parse(Self.standardized(text)) else {
             throw TableError(
                 "\(TableError.quote(text)) is not a valid timestamp; use a date and time from 1970 on with a time zone, such "

@@ -13,11 +13,14 @@ package struct RebuildSummary: Sendable {
     private let missing: MissingReplicas
     /// The number of affected partitions as a clause to append; empty if it is unknown or zero.
     private let extent: String
+    /// Whether the ring has fewer than N owners.
+    private let lacksOwners: Bool
 
     /// - Parameter ring: needed to count the partitions if `status.hasAbsentMembers`.
     package init(_ status: ClusterStatus, _ ring: RingReport?) {
         let missing = MissingReplicas(status, ring)
         self.missing = missing
+        self.lacksOwners = status.reports.contains { $0.ringOwners.count < $0.replicas }
         guard let partitions = missing.partitions, partitions > 0, let report = status.reports.first else {
             self.extent = ""
             return
@@ -30,6 +33,13 @@ package struct RebuildSummary: Sendable {
     /// The clause `n4 was removed` or `n4, n5 were removed`.
     package static func removal(of names: [String]) -> String {
         "\(names.joined(separator: ", ")) \(names.count == 1 ? "was" : "were") removed"
+    }
+
+    /// The clause to append to `removal` when the ring change has ended.
+    package func outcome(ofRemoving count: Int) -> String {
+        self.lacksOwners
+            ? ", but fewer than N nodes remain; add a node to restore the missing replicas"
+            : ", and \(count == 1 ? "its" : "their") replicas have been rebuilt"
     }
 
     /// The clause that says which nodes block the rebuild; nil if none does.

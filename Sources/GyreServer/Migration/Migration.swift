@@ -8,8 +8,8 @@ import NIOCore
 /// Brings a data directory of any earlier release to the previous release's format, before the node starts
 /// (docs/operating/upgrade.md).
 ///
-/// It rewrites no record, because that would change its digest and take time in proportion to the data. The format is
-/// recorded last and atomically, so a crash only repeats the migration.
+/// Apart from moving the keys of ordered buckets, it rewrites no record, because that would change its digest and take
+/// time in proportion to the data. The format is recorded last and atomically, so a crash only repeats the migration.
 enum Migration {
     /// Throws if the directory must be neither migrated nor created. This runs before the directory is opened, so a
     /// refusal changes nothing.

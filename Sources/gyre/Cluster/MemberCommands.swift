@@ -32,9 +32,6 @@ struct JoinCommand: AsyncParsableCommand {
             A new node normally joins automatically when you start it with 'gyre serve --name NAME --data DIR \
             --listen HOST:PORT --seed HOST:PORT'. A node started with --hold waits until you run 'gyre join NAME' or \
             'gyre replace OLD --with NAME'.
-
-            If a node is waiting to replace another node that has since been removed, 'gyre join NAME' adds \
-            it as a new member instead.
             """)
 
     @Argument(help: "Name or node ID of the waiting node. Omit it to list the joining nodes.") var name: String?
@@ -191,7 +188,7 @@ struct RemoveCommand: AsyncParsableCommand {
                 if let obstacle = rebuild?.obstacle { StandardStreams.writeError("\(text), but \(obstacle)") }
                 try await self.waitForRebuild(of: nodes, client)
                 rebuild = await Self.rebuild(client)
-                if lost == nil { text += ", and \(nodes.count == 1 ? "its" : "their") replicas have been rebuilt" }
+                if lost == nil, let rebuild { text += rebuild.outcome(ofRemoving: nodes.count) }
             } else if let obstacle = rebuild?.obstacle {
                 text += ", but \(obstacle)"
             }

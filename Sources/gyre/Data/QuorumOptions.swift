@@ -9,7 +9,7 @@ struct QuorumOptions: ParsableArguments {
     var w: ReplicaCountText?
 
     private static let readsHelp = """
-        Read quorum (R) for the read that precedes the write: a number, one, quorum or all. Default: a majority (the \
+        Read quorum (R), also for the read that precedes a write: a number, one, quorum or all. Default: a majority (the \
         commands incr and collection use the bucket's R instead). If you lower W below a majority, the read needs \
         only W replicas when no majority is reachable.
         """

@@ -130,6 +130,11 @@ final class RedisImport {
         guard !self.command.uncompressedName.hasSuffix(".base.rdb") else {
             throw InputError("cannot read \(self.command.source): \(RDBError.appendOnly)")
         }
+        guard !self.command.uncompressedName.hasSuffix(".incr.aof") else {
+            throw InputError(
+                "cannot read \(self.command.source): it is a part of an append-only file; import from the running "
+                    + "server, or from a file created with 'redis-cli --rdb'")
+        }
         return try RDBFile.open(self.command.source, temporaryFolder: EnvironmentNames.temporaryFolder)
     }
 
@@ -238,7 +243,6 @@ final class RedisImport {
                     .usage,
                     "Gyre cannot store \(refused.total) of \(countText(self.planned, "key")), so nothing was "
                         + "written; use --skip-unsupported to import the rest"
-                        + (self.server == nil ? "" : ", or import a list above 32 MiB from an RDB file")
                 )
             }
         }

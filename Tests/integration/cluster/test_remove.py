@@ -130,6 +130,13 @@ def test_several_nodes_are_checked_before_any_is_removed(cluster):
     assert_rebuilt(nodes)
 
 
+def test_a_removal_that_leaves_too_few_nodes_claims_no_rebuild(cluster):
+    nodes = start(cluster, 3)
+    stop(nodes, 1)
+    said = nodes[0].gyre("remove", "n3", "--wait", "--force").stdout
+    assert said == "n3 was removed, but fewer than N nodes remain; add a node to restore the missing replicas\n"
+
+
 def test_a_plan_that_removes_w_nodes_is_committed_only_with_force(cluster):
     nodes = start(cluster, 5)
     stop(nodes, 2)

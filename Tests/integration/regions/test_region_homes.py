@@ -1,5 +1,6 @@
 """Linking regions does not end strict mode."""
 
+import pytest
 from harness import is_error, served, until
 from harness.regions import Network, wait_for_regions
 
@@ -52,3 +53,15 @@ def test_all_homes_move_with_one_command(cluster):
     assert len(eu.json("region", "move-homes", "us", "eu")["moved"]) == 16
     assert eu.client()("DEL", "lock") == 1
     until(lambda: eu.is_healthy(1), "no bucket has a removed home")
+
+
+@pytest.mark.long
+def test_a_move_from_a_home_that_is_down_names_the_way_out(cluster):
+    eu, us = region(cluster, "eu"), region(cluster, "us")
+    eu.gyre("region", "add", "us", us.address, "--home=us")
+    us.stop()
+    said = eu.gyre("region", "move-homes", "us", "eu", code=2, timeout=120).stderr
+    assert "is still us" in said and "add --force" in said
+    assert home(eu, "redis") == "us"
+    eu.gyre("region", "move-homes", "us", "eu", "--force")
+    assert served(lambda: eu.client()("SET", "lock", "eu", "NX")) == "OK"

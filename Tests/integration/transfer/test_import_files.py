@@ -17,6 +17,8 @@ def test_the_base_of_an_append_only_file_is_refused(gyre, ours, redis_server):
     theirs.do("SET late 1")
     assert "does not contain later writes" in gyre("import", base, code=74)
     assert "does not contain later writes" in gyre("import", "-", input=before, code=74)
+    for rest in theirs.dump.parent.glob("*/*.incr.aof"):
+        assert "part of an append-only file" in gyre("import", rest, code=74)
     assert ours("DBSIZE") == 0
 
 
