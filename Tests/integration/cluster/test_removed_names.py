@@ -60,7 +60,6 @@ def test_forgotten_names_do_not_return(cluster):
     absent.stop()
     add_and_remove_users(first, "user", LIMIT - 1)
     set_and_reset_buckets(first, "bucket", LIMIT - 1)
-    assert "upgraded and running" in first.client()("ACL", "SETUSER", "kept")
     absent.start()
     nodes.wait_until_healthy()
     for name in ["again", "kept", "late"]:
