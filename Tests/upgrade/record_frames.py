@@ -1,6 +1,6 @@
 """Records the frames that the nodes, clients and linked regions of a release send.
 
-usage, in Tests: python3 -m upgrade.record_frames RELEASED_BINARY >upgrade/frames.txt
+usage, in Tests: python3 -m upgrade.record_frames RELEASED_BINARY >upgrade/frames-VERSION.txt
 
 Each node is reached through a relay that keeps a few frames of each kind of message. Each line of the output is one frame in
 hexadecimal.
@@ -47,6 +47,7 @@ NUMBER_AT = {
     0x40: 0,
     0x41: 8,
     0x42: 8,
+    0x46: 0,
 }
 
 
@@ -137,6 +138,13 @@ def use_keys(nodes: Cluster) -> None:
     run(nodes, "bucket", "clear", "b")
 
 
+def use_queries(nodes: Cluster) -> None:
+    for key in "a/1", "a/2", "b/1":
+        run(nodes, "put", "--bucket", "rows@ordered", key, "value", "--index", "size_int=5", "--index", f"name_bin={key}")
+    for bounds in ["--prefix", "a/"], ["--reverse", "--keys-only"], ["--index", "size_int", "--term", "5"]:
+        run(nodes, "query", "--bucket", "rows@ordered", *bounds)
+
+
 def use_redis(nodes: Cluster) -> None:
     nodes[0].client()("SUBSCRIBE", "news")
     nodes[0].client()("ZADD", "board", *(word for number in range(500) for word in (number, f"m{number}")))
@@ -144,6 +152,7 @@ def use_redis(nodes: Cluster) -> None:
         client = node.client()
         client("SET", node.name, "value")
         client("INCR", "counter")
+        client("MGET", "counter", *(other.name for other in nodes))
         client("ZINCRBY", "board", 1, "m1")
         client("PUBLISH", "news", "hello")
         client("BLPOP", "queue", 0.1)
@@ -176,6 +185,7 @@ def record_cluster(launcher: Launcher, recording: Recording) -> None:
         node.configure(advertise=address, seed=addresses)
     nodes.start()
     use_keys(nodes)
+    use_queries(nodes)
     use_redis(nodes)
     run(nodes, "strict-redis", "on")
     use_redis(nodes)

@@ -304,7 +304,7 @@ def release(cluster, name):
         n3.stop()
     write_hints(n1)
     if is_interrupted:
-        assert member_status(n1, "n1")["counters"]["ring_changing"]
+        assert any(problem.startswith(("the ring is changing", "the ring cannot change")) for problem in n1.json("status")["problems"])
         # All nodes have the same port, so this also affects n4.
         with faults.hung_disk(n2):
             n1.client().send(LEDGER_TRANSACTION)

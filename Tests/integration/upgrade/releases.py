@@ -2,10 +2,13 @@
 
 import json
 
-from harness import is_error, served
+from harness import is_error, served, until
 
 # Oldest first. The first two both report the version 0.1.0.
-RELEASES = ["8569ea5", "fe27888", "0.10.0", "0.22.0", "0.26.0"]
+RELEASES = ["8569ea5", "fe27888", "0.10.0", "0.22.0", "0.26.0", "0.27.0"]
+# The only release with which the program under test can share a cluster.
+PREVIOUS_RELEASE = "0.26.0"
+OLDER_RELEASES = RELEASES[: RELEASES.index(PREVIOUS_RELEASE)]
 YEAR_2100 = 4_102_444_800
 CENTURY_SECONDS = 36_500 * 86_400
 LARGE = "0123456789abcdef" * 8_000
@@ -72,6 +75,12 @@ HINTED_OBJECTS = {
     ("redis", "deleted later"): [],
 }
 
+ORDERED_BUCKET = "readings@ordered"
+# The index entry of a small record has a copy of it, and that of a large one has none.
+ORDERED_ROWS = {"s7/1": "small", "s7/2": LARGE, "s8/1": "another group"}
+# The terms of keys in the bucket "people", by index.
+TERMS = {"alan": {"born_int": 1912, "city_bin": "London"}, "plato": {"born_int": -428, "city_bin": "Athens"}}
+
 
 def is_at_least(release, first):
     return RELEASES.index(release) >= RELEASES.index(first)
@@ -104,6 +113,36 @@ def write_sample(node, release):
         node.add_user("reader", "read:redis", secret="a recorded password")
     if is_at_least(release, "0.10.0"):
         assert client("ACL", "SETUSER", "limited", "on", ">another password", "~plain", "+get") == "OK"
+    if is_at_least(release, "0.27.0"):
+        write_indexed_values(node)
+
+
+def write_indexed_values(node):
+    for key, value in (ORDERED_ROWS | {"s7/0": "deleted"}).items():
+        assert node.http("PUT", f"/buckets/{ORDERED_BUCKET}/keys/{key}", value).status == 204
+    node.gyre("delete", "--bucket", ORDERED_BUCKET, "s7/0")
+    for key, terms in TERMS.items():
+        node.gyre("put", "--bucket=people", key, "replaced", "--index=born_int=0")
+        node.gyre("put", "--bucket=people", key, "value", *(f"--index={index}={term}" for index, term in terms.items()))
+
+
+def query(node, bucket, bounds):
+    """Returns the rows. A node that has just started refuses the query until it has reached the owners."""
+
+    def page():
+        response = node.http("GET", f"/buckets/{bucket}/query?{bounds}")
+        return response.status != 503 and response.json()
+
+    return until(page, "the query is answered")["rows"]
+
+
+def check_indexed_values(node):
+    rows = query(node, ORDERED_BUCKET, "limit=10")
+    assert [(row["key"], row["siblings"][0]["value"]) for row in rows] == list(ORDERED_ROWS.items())
+    assert [row["key"] for row in query(node, ORDERED_BUCKET, "prefix=s7/")] == ["s7/1", "s7/2"]
+    born = query(node, "people", "index=born_int&from=-1000&to=2000")
+    assert [(row["key"], int(row["term"])) for row in born] == [("plato", -428), ("alan", 1912)]
+    assert [row["key"] for row in query(node, "people", "index=city_bin&term=London")] == ["alan"]
 
 
 def siblings(client, bucket, key):
@@ -133,6 +172,8 @@ def check_values(node, release):
     assert (headers["Content-Type"], headers["X-Riak-Meta-Shop"]) == ("application/json", "north")
     if is_at_least(release, "fe27888"):
         assert node.http("GET", "/types/maps/buckets/people/datatypes/ada").json()["value"] == {"name_register": "Ada", "visits_counter": 2}
+    if is_at_least(release, "0.27.0"):
+        check_indexed_values(node)
 
 
 def check_users(node, release):

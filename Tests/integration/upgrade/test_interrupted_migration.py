@@ -8,13 +8,16 @@ import signal
 import pytest
 from harness import is_error, served
 from harness.formats import PREVIOUS_FORMAT, disk_format, identity
-from releases import RELEASES
+from releases import OLDER_RELEASES, PREVIOUS_RELEASE, RELEASES
 from stores import RECORDINGS, extract, read_databases_alone, serve
 
+# A directory of the current release needs no migration.
+MIGRATED_RELEASES = [*OLDER_RELEASES, PREVIOUS_RELEASE]
 # The recordings that have data directories. Of the backups, only the first includes the node that it was taken from.
 STORES = sorted(path.name.removesuffix(".tar.xz") for path in RECORDINGS.glob("*.tar.xz") if not path.match("backup[2-9]*"))
 # test_earlier_ordered_buckets.py interrupts the conversion of this one.
 STORES.remove("ordered")
+STORES = [store for store in STORES if store.removeprefix("release-") not in RELEASES[len(MIGRATED_RELEASES) :]]
 # The directories of single nodes from before N was recorded. The others of that age belong to clusters of three.
 UNRECORDED_SINGLE_NODES = ["format6", "backup1"]
 # The logins of the recordings that have authentication on.
@@ -94,7 +97,7 @@ def test_kill_at_each_change_of_the_metadata_loses_nothing(cluster, recording):
 
 @pytest.mark.long
 @pytest.mark.parametrize("name", ["n1", "n3"])
-@pytest.mark.parametrize("release", RELEASES)
+@pytest.mark.parametrize("release", MIGRATED_RELEASES)
 def test_kill_at_each_change_of_any_file_loses_nothing(cluster, release, name):
     extract(f"release-{release}", cluster.directory)
     check_kills(cluster, f"release-{release}", cluster.directory / name, "*")

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness import StartupError, gyre, until
 from harness.formats import CURRENT_FORMAT, PREVIOUS_FORMAT, disk_format
-from releases import RELEASES, check_users, check_values, write_sample
+from releases import PREVIOUS_RELEASE, check_users, check_values, write_sample
 from stores import cluster_id
 from upgrade_clients import HTTP, Bank, Counter, Members, Pairs, Ranges, Redis, Shell, Wrong
 
@@ -101,7 +101,7 @@ def upgrade_with_rollbacks(upgrade):
     # A rollback after the last node.
     for node in upgrade.nodes:
         upgrade.roll_back(node)
-    check_values(first, RELEASES[-1])
+    check_values(first, PREVIOUS_RELEASE)
 
     upgrade.upgrade(second, signal.SIGKILL)
     for node in *others, first:
@@ -123,7 +123,7 @@ def check_rollback_is_refused(upgrade):
 @pytest.mark.parametrize("node_count", [3, 5])
 def test_rolling_upgrade_and_rollback_lose_no_write(cluster, previous, node_count):
     upgrade = Upgrade(cluster, previous, node_count)
-    write_sample(upgrade.nodes[0], RELEASES[-1])
+    write_sample(upgrade.nodes[0], PREVIOUS_RELEASE)
     # There are so many banks that a kill interrupts some of them in the middle of a transfer.
     counts = {Redis: 2, HTTP: 2, Shell: 1, Pairs: 2, Bank: 12, Counter: 1, Members: 1, Ranges: 2}
     clients = [kind(upgrade, f"{kind.__name__.lower()}{number}") for kind, count in counts.items() for number in range(count)]
@@ -138,8 +138,8 @@ def test_rolling_upgrade_and_rollback_lose_no_write(cluster, previous, node_coun
     if CURRENT_FORMAT > PREVIOUS_FORMAT:
         check_rollback_is_refused(upgrade)
     until(lambda: upgrade.status().json()["strict"]["databases_in_force"] == 16, "all Redis databases have become strict")
-    check_values(upgrade.nodes[2], RELEASES[-1])
-    check_users(upgrade.nodes[2], RELEASES[-1])
+    check_values(upgrade.nodes[2], PREVIOUS_RELEASE)
+    check_users(upgrade.nodes[2], PREVIOUS_RELEASE)
 
     for client in clients:
         assert client.kept, f"{client.name} has written nothing"

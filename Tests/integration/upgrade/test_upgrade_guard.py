@@ -3,12 +3,11 @@
 import pytest
 from harness import StartupError, served, until
 from harness.formats import PREVIOUS_FORMAT, disk_format
-from releases import HINTED_OBJECTS, RELEASES, check_objects, check_users, check_values, write_sample
+from releases import HINTED_OBJECTS, OLDER_RELEASES, PREVIOUS_RELEASE, check_objects, check_users, check_values, write_sample
 from stores import extract, serve
 
 # The oldest format from which a rolling upgrade is possible. The previous release adopts it automatically.
 ROLLING_FORMAT = 28
-OLDER_RELEASES = RELEASES[:-1]
 
 
 def refusal(node, **options):
@@ -67,12 +66,12 @@ def test_hold_format_refuses_a_migration_that_ends_the_rollback(cluster, release
 
 
 def test_hold_format_keeps_a_directory_of_the_previous_release_at_its_format(cluster):
-    extract(f"release-{RELEASES[-1]}", cluster.directory)
+    extract(f"release-{PREVIOUS_RELEASE}", cluster.directory)
     nodes = cluster(0, partitions=8, hold_format="on")
     for name in "n1", "n2", "n3", "n4":
         nodes.add(name, data=cluster.directory / name, wait=False)
     nodes.wait_until_healthy()
-    check_values(nodes[0], RELEASES[-1])
+    check_values(nodes[0], PREVIOUS_RELEASE)
     assert nodes[0].json("status")["format"]["held_by"] == ["n1", "n2", "n3", "n4"]
     assert disk_formats(nodes) == [PREVIOUS_FORMAT] * 4
     # The previous release cannot decode a larger transaction.
