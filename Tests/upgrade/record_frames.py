@@ -12,10 +12,12 @@ import os
 import socket
 import sys
 import threading
+from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
 from harness import Cluster, Launcher, Node, gyre, together, until
+from harness.formats import CURRENT_FORMAT, disk_format
 
 HEADER_BYTES = 16
 BATCH = 0x43
@@ -57,6 +59,15 @@ class Recording:
     def __init__(self) -> None:
         self._frames: dict[tuple[int, int], dict[int, bytes]] = collections.defaultdict(dict)
         self._lock = threading.Lock()
+        self._is_paused = False
+
+    @contextlib.contextmanager
+    def paused_until_adoption(self, *nodes: Node) -> Iterator[None]:
+        """Omits the frames of new nodes, which have the form of the previous release until the nodes adopt the current format."""
+        self._is_paused = True
+        yield
+        until(lambda: all(disk_format(node.data) == CURRENT_FORMAT for node in nodes), "the nodes have adopted the format")
+        self._is_paused = False
 
     def keep(self, frame: bytes) -> None:
         kind, payload = frame[5], frame[HEADER_BYTES:]
@@ -66,7 +77,7 @@ class Recording:
         number = payload[NUMBER_AT[kind]] if kind in NUMBER_AT else 0
         with self._lock:
             frames = self._frames[kind, number]
-            if len(frame) <= FRAME_BYTES_MAX and len(frames) < FRAMES_MAX:
+            if not self._is_paused and len(frame) <= FRAME_BYTES_MAX and len(frames) < FRAMES_MAX:
                 frames.setdefault(len(frame), frame)
 
     def lines(self) -> list[str]:
@@ -183,7 +194,8 @@ def record_cluster(launcher: Launcher, recording: Recording) -> None:
     addresses = [Relay(node, recording).address for node in nodes]
     for node, address in zip(nodes, addresses, strict=True):
         node.configure(advertise=address, seed=addresses)
-    nodes.start()
+    with recording.paused_until_adoption(*nodes):
+        nodes.start()
     use_keys(nodes)
     use_queries(nodes)
     use_redis(nodes)
@@ -199,7 +211,9 @@ def record_cluster(launcher: Launcher, recording: Recording) -> None:
     wait_for_collection(nodes[0])
 
     newcomer = nodes.add(start=False)
-    newcomer.start(advertise=Relay(newcomer, recording).address, seed=addresses)
+    with recording.paused_until_adoption(newcomer):
+        newcomer.start(advertise=Relay(newcomer, recording).address, seed=addresses, hold=True)
+    run(nodes, "join", newcomer.name)
     nodes.wait_until_healthy()
     nodes.stop()
 
@@ -208,7 +222,8 @@ def record_regions(launcher: Launcher, recording: Recording) -> None:
     (eu,) = launcher(1, prefix="eu", region="eu", partitions=8, anti_entropy="1s", start=False)
     (us,) = launcher(1, prefix="us", region="us", partitions=8, anti_entropy="1s", start=False)
     for node in eu, us:
-        node.start(advertise_region=Relay(node, recording).address)
+        with recording.paused_until_adoption(node):
+            node.start(advertise_region=Relay(node, recording).address)
         node.gyre("put", node.name, "value")
     eu.gyre("bucket", "set", "jobs", "w=1", "ttl=7d")
     eu.gyre("region", "add", "us", us.settings["advertise_region"], "--home=none")
