@@ -103,6 +103,26 @@ expect() { check "a line matches $1" grep --extended-regexp -e "$1" "$home/seen.
 is() { [[ $1 == "$2" ]] || { say "'$1' is not '$2'" && return 1; }; }
 not() { ! "$@"; }
 
+# Prints the shell blocks of the Markdown text on standard input.
+shell_blocks() { awk '/^```sh$/ { inside = 1; next } /^```$/ { inside = 0 } inside'; }
+
+# Prints the README's section "Basic use" as a script that stops its nodes when it ends.
+basic_use() {
+    # shellcheck disable=SC2016 # The script expands this itself.
+    echo 'trap "kill \$(jobs -rp); wait" EXIT'
+    sed -n '/^## Basic use/,/^## How it works/p' README.md | shell_blocks
+}
+
+# Checks the output of that script in `$home/seen.txt`.
+expect_basic_use() {
+    expect '^healthy: 3 nodes'
+    expect '^apples$'
+    expect '^hello$'
+    expect '^s7/10:30.20.5$'
+    expect '^compared +3072 of 3072 '
+    expect '^total: [1-9][0-9,]* '
+}
+
 # The last line of a step that counts.
 conclude() {
     say "$passed passed, $failed failed"
