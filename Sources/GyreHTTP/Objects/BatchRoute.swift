@@ -24,7 +24,7 @@ struct BatchRoute: Sendable {
             let use = HTTPUse(.bucket(permission, bucket.bytes), operation.kind.rawValue, key: operation.name.key)
             try self.access.authorize(use, isDelete: operation.kind == .delete, for: requester, channel)
         }
-        let outcomes = try await self.run(operations, query, head)
+        let outcomes = try await self.run(operations, in: bucket, query, head)
 
         var document = ValuesDocument(at: self.objects.local.clusterTime)
         document.append(raw: "{\"results\":[")
@@ -62,10 +62,10 @@ struct BatchRoute: Sendable {
     }
 
     private func run(
-        _ operations: [BatchOperation], _ query: Query, _ head: HTTPRequest
+        _ operations: [BatchOperation], in bucket: BucketName, _ query: Query, _ head: HTTPRequest
     ) async throws(Refusal) -> [KeyBatch.Outcome] {
-        guard let first = operations.first else { return [] }
-        let shared = try await self.objects.request(for: first.name, query, head)
+        // The parameters do not depend on the key, and are checked even if the batch is empty.
+        let shared = try await self.objects.request(for: try HTTPRoutes.newName(in: bucket), query, head)
         let local = self.objects.local
         var batch = KeyBatch(in: try await self.objects.bucket(of: shared)) { local.makeRequestID() }
         batch.reads = shared.reads

@@ -196,7 +196,7 @@ struct HTTPRoutes: Sendable {
     }
 
     /// Generates a key from 128 random bits.
-    private static func newName(in bucket: BucketName) throws(Refusal) -> ObjectName {
+    static func newName(in bucket: BucketName) throws(Refusal) -> ObjectName {
         let key = hexadecimal(UInt64.random(in: .min ... .max)) + hexadecimal(UInt64.random(in: .min ... .max))
         do { return try ObjectName(bucket: bucket.bytes, key: ByteBuffer(string: key)) } catch {
             throw .badRequest("\(error)")

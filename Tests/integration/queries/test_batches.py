@@ -110,3 +110,8 @@ def test_permissions_and_failures_are_those_of_single_requests(cluster):
     (failed,) = results(node, [get], bucket, user="reader")
     assert (failed["status"], failed["error"], failed["needed"]) == (503, "unavailable", 2)
     assert node.gyre("batch", "-", "--bucket", bucket, input=json.dumps(get), user="reader", code=None).code != 0
+
+
+def test_an_empty_batch_has_its_parameters_checked(nodes):
+    assert batch(nodes[0], []).json() == {"results": []}
+    assert batch(nodes[0], [], query="&w=most").status == 400
