@@ -9,6 +9,8 @@ import schemathesis
 
 SIBLINGS = "application/vnd.gyre.siblings+json"
 BUCKET_BYTES_MAX = 255
+# The HTTP parser rejects a longer head of a request before Gyre sees it.
+HEAD_BYTES_MAX = 80 << 10
 QUORUMS = ["r", "w", "dw", "pr", "pw", "rw", "node_confirms"]
 CONTEXT = re.compile(r"[\w+/-]{12,}={0,2}", re.ASCII)
 
@@ -27,9 +29,14 @@ VALID_REFUSALS = [
     "unknown repair ID",
     "not started by any node",
     "has keys, and conflicts=",
+    "the key has siblings",
     # JSON Schema cannot express these rules: checksums, lengths in bytes, ranges of durations, and relations between fields.
     "causal context",
     "invalid feed token",
+    "cursor|continuation",
+    "needs an ordered bucket",
+    "invalid index name|invalid term|cannot be queried by prefix|a query for a term needs|the bound|a bound on",
+    r"operations\[\d+\]",  # The fields of an operation depend on its kind.
     "bytes long",
     "must be shorter than 1024 bytes, and its names must not contain a zero byte",
     "contradict each other",
@@ -66,6 +73,9 @@ def before_call(context, case, kwargs):
     bucket = re.fullmatch(r"(?:counters-|sets-|maps-)?([a-z0-9-]{1,40})", str(case.path_parameters.get("bucket")))
     if kind and bucket:
         case.path_parameters["bucket"] = f"{kind[0]}-{bucket[1]}"
+    # Only an ordered bucket has the index of keys.
+    if bucket and re.search("/query|/index/", case.path):
+        case.path_parameters["bucket"] = f"{bucket[1]}%40ordered"
     # A valid but short timeout would rightly give status 503.
     if is_integer(query.get("timeout", 1), 1, 60_000):
         query["timeout"] = 60_000
@@ -109,8 +119,10 @@ def after_call(context, case, response):
 def filter_failure(context, failure, case, response):
     """Drops the failures that are due to what OpenAPI cannot describe."""
     kind = type(failure).__name__
-    # Status 201 has a body only with returnbody=true.
     if kind in ("MissingContentType", "MalformedJson"):
+        if len(response.request.url) + sum(map(len, response.request.headers.values())) > HEAD_BYTES_MAX:
+            return False
+        # Status 201 has a body only with returnbody=true.
         return response.status_code != 201 or bool(response.content)
     # DELETE cancels a repair, whose progress remains readable.
     if kind == "UseAfterFree":
