@@ -54,9 +54,13 @@ struct KeyGroup {
         guard let values = self.values(after: anchor) else {
             preconditionFailure("an anchor determines the values of all keys")
         }
-        let earlier = self.operations.filter { $0.results != nil && $0.ended < anchor.began } + [anchor]
+        // The latest writes fence most operations. Searching from the oldest would take quadratic time.
+        let earlier = [anchor] + self.operations.filter { $0.results != nil && $0.ended < anchor.began }.reversed()
         let operations = self.operations.compactMap { operation -> HistoryOperation? in
-            if operation.results == nil { return earlier.contains(where: operation.isFenced) ? nil : operation }
+            if operation.results == nil {
+                let canBeFenced = operation.outcome == .unknown(isFenced: true)
+                return canBeFenced && earlier.contains(where: operation.isFenced) ? nil : operation
+            }
             if operation.ended < anchor.began { return nil }
             return operation.began > anchor.ended ? operation : operation.withUnknownOutcome
         }
