@@ -48,6 +48,7 @@ VALID_REFUSALS = [
     # Two routes have two forms, and each refuses the parameters of the other.
     r"does not support the query parameter '(bucket|primaries|props|prefix|encoding)'",
     "invalid ttl=",
+    "invalid max_results=",  # It exceeds 64 bits.
 ]
 
 
@@ -124,6 +125,9 @@ def filter_failure(context, failure, case, response):
             return False
         # Status 201 has a body only with returnbody=true.
         return response.status_code != 201 or bool(response.content)
+    # After a hook has changed a case, the name $key is validated again in its percent-encoded form.
+    if kind == "AcceptedNegativeData" and str(case.path_parameters.get("index")) in ("%24key", "%24bucket"):
+        return False
     # DELETE cancels a repair, whose progress remains readable.
     if kind == "UseAfterFree":
         return case.path != "/v1/repair/{id}"
