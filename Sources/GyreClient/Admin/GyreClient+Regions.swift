@@ -90,7 +90,7 @@ extension GyreClient {
 
     private static func unmoved(_ bucket: String, from home: String) -> GyreError {
         let advice =
-            "wait until all nodes of all regions are up. If \(home) is down and you can do without its latest writes"
+            "wait until all nodes of all regions are up. If \(home) is down and the new home does not need its latest writes"
         var error = GyreError(
             .timeout, "the home of bucket \(bucket) is still \(home), because the regions have not caught up in time",
             try: "\(advice), force the move")

@@ -104,8 +104,8 @@ package struct RegionSummary: Sendable {
                 let (size, unit): (UInt64, String) =
                     seconds >= 172_800 ? (86_400, "d") : seconds >= 7_200 ? (3_600, "h") : (60, "m")
                 text +=
-                    ". The free space on one node's disk has fallen by \(byteText(link.grownBytes)) since then, from any "
-                    + "cause, and at that rate the disk will be full in \(seconds / size)\(unit)"
+                    ". Since the link failed, all programs on one node have used \(byteText(link.grownBytes)) more disk "
+                    + "space, and at that rate the disk will be full in \(seconds / size)\(unit)"
             }
             if link.connected == 0 {
                 text += ". If the region is permanently lost, run 'gyre region remove \(link.region) --force'"
