@@ -33,7 +33,9 @@ final class OperationLog: Sendable {
     func check() -> [String] {
         let operations = self.history
         let started = ContinuousClock.now
-        let findings = HistoryChecker().check(operations)
+        // Even a search that never backtracks takes steps in proportion to the length of the history.
+        let stepsMax = HistoryChecker.defaultStepsMax + 10 * operations.count
+        let findings = HistoryChecker(stepsMax: stepsMax).check(operations)
         let completed = operations.filter { $0.results != nil }
         let failedCount = operations.count { $0.outcome == .failed }
         let unknownCount = operations.count - completed.count - failedCount
