@@ -25,7 +25,7 @@ class State(Enum):
     CACHED = "cached"
     # The nodes restart after all preparations, and each key is then used only once.
     UNCACHED = "uncached"
-    # All keys have been deleted with FLUSHALL. The nodes keep their tombstones for a few seconds.
+    # All keys have been deleted with FLUSHALL. The nodes have collected the tombstones.
     FLUSHED = "flushed"
     CLUSTER_MODE = "cluster-mode"
     # The cluster is the region "here", and is linked to the region "there".

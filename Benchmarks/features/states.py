@@ -1,13 +1,24 @@
 """Starts stores, and brings them into the state that a row requires."""
 
+import time
 from typing import assert_never
 
-from support.rig import Rig
+from support.rig import Rig, until
 
 from .data import load, load_keys, load_rows, load_values
 from .row import State
 from .sizes import Shape
 from .store import TIMEOUT_SECONDS, GyreStore, Store, ValkeyStore
+
+SETTLING_SECONDS = 5
+
+
+def settle_after_flush(store: GyreStore) -> None:
+    """Waits until the tombstones are gone. Listings then make the nodes compact what is left of the keys."""
+    until(lambda: store.nodes[0].json("status")["deleted"]["tombstones"] == 0, "the tombstones are collected", TIMEOUT_SECONDS)
+    for _ in range(SETTLING_SECONDS):
+        load(store, [["SET", "settling", "value"], ["KEYS", "*"], ["FLUSHALL"]])
+        time.sleep(1)
 
 
 def fill(store: Store, state: State) -> None:
@@ -19,6 +30,8 @@ def fill(store: Store, state: State) -> None:
                 load_rows(store)
         case State.FLUSHED:
             load(store, [["FLUSHALL"]])
+            if isinstance(store, GyreStore):
+                settle_after_flush(store)
         case State.CLUSTER_MODE | State.LINKED | State.UNSHARED:
             pass
         case _:

@@ -89,6 +89,29 @@ struct SpaceTests {
         #expect(isIntact && stored > 0 && engine.counters.liveBytes.load(ordering: .relaxed) == stored)
     }
 
+    @Test func deletedEntriesThatSlowAListingAreCompacted() throws {
+        let engine = try self.open()
+        var writer = try CommitWriter(engine)
+        let small = ByteBuffer(string: "v")
+        try self.commit(try (1...50_000).map { try self.put($0, small) }, &writer)
+        engine.database.flush()
+        var everything = ObjectRange([Token(rawValue: 0)...Token(rawValue: .max)])
+        everything.shape = .digests
+        everything.countMax = 50_000
+        everything.bytesMax = 1 << 30
+        let stored = try #require(try engine.list(everything)).entries
+        try #require(stored.count == 50_000)
+        try self.commit([.remove(StorageTag(rawValue: 1), stored.map { ($0.name, $0.digest) })], &writer)
+
+        everything.shape = .heads
+        #expect(try engine.list(everything)?.entries.isEmpty == true)
+        #expect(engine.takeDeletedRange() != nil)
+        _ = try engine.list(everything)
+        var space = SpaceState(engine)
+        _ = space.step()
+        #expect(engine.database.tableBytes < 100_000)
+    }
+
     @Test func aFullDiskGetsEvenALittleGarbageBackWhereTheMergeFits() {
         typealias Rule = SpaceState.Rule
         let large = DiskRoom(freeBytes: 300 << 20, sizeBytes: 100 << 30)

@@ -18,8 +18,10 @@ final class EngineCounters: Sendable {
     /// LevelDB would step over each removed entry at the front of the index that has not been compacted yet.
     /// It is not an `Atomic<UInt64>`, whose `min` compares the numbers as signed in Swift 6.
     let firstExpiry = Mutex(Ending.firstExpiry)
-    /// The common prefix of the storage keys of a sorted index whose scan was slow, until it is compacted.
+    /// The common prefix of the storage keys of a sorted index whose scan was slow, until its compaction begins.
     let slowIndex = Mutex<ByteBuffer?>(nil)
+    /// The storage key at which the latest slow move of a listing began, until that move has been examined.
+    let slowMoveOrigin = Mutex<ByteBuffer?>(nil)
     let setAsideCount = Atomic<Int>(0)
     let hasUnsavedFile = Atomic<Bool>(false)
     private let hints = Mutex(HintTotals())

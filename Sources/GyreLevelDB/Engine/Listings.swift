@@ -88,7 +88,7 @@ extension LevelDBEngine {
         var looked = 0
         var scratch = ByteBuffer()
         var failure: StorageFailure?
-        let isIntact = try self.scan(from: start) { key, value in
+        func visit(_ key: UnsafeRawBufferPointer, _ value: UnsafeRawBufferPointer) -> ScanStep {
             let name: ObjectName
             let key = ByteBuffer(bytes: key)
             switch judge(key) {
@@ -127,6 +127,8 @@ extension LevelDBEngine {
             page.entries.append(entry)
             return .next
         }
+        // Only clients wait for listings of heads.
+        let isIntact = shape.isOfHeads ? try self.timedScan(from: start, visit) : try self.scan(from: start, visit)
         if let failure { throw failure }
         guard isIntact else { return .refused(.corrupt) }
         return isTooLong ? nil : .listed(page)

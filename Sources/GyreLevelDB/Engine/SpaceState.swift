@@ -44,8 +44,8 @@ struct SpaceState {
     static let sliceInterval: Int64 = 50_000_000
     /// The pause after a round, as a multiple of the round's duration.
     private static let restFactor: Int64 = 4
-    /// The same for the compaction of an index, which a queue with steady deletes requests again and again.
-    private static let indexRestFactor: Int64 = 20
+    /// The same for the compaction of deleted entries, which a queue with steady deletes requests again and again.
+    private static let rangeRestFactor: Int64 = 20
     /// The approximate number of tables in a slice. Compacting it temporarily needs the same amount of free space.
     private static let sliceTables: Int64 = 4
     /// Above this size, LevelDB compacts level 1 into level 2 by itself.
@@ -67,7 +67,7 @@ struct SpaceState {
     /// pause.
     private var isUrgent = false
     private var restsUntil: Int64 = 0
-    private var indexRestsUntil: Int64 = 0
+    private var rangeRestsUntil: Int64 = 0
     private var writtenBefore: Int64
     private var flushedAt: Int64 = 0
     private var commitsAtFlush: UInt64 = 0
@@ -105,7 +105,7 @@ struct SpaceState {
             database.flush()
             self.hadViews = false
         }
-        if mayMerge { self.compactSlowIndex() }
+        if mayMerge { self.compactDeletedRange() }
         if self.slices.isEmpty { self.beginRoundIfDue(on: fullDisk) }
         guard mayMerge, let slice = self.slices.popLast() else { return Self.lookInterval }
         // Clients are waiting for free space, so the compaction thread is not throttled.
@@ -115,16 +115,13 @@ struct SpaceState {
         return Self.sliceInterval
     }
 
-    /// Drops the deleted entries of a sorted index, over which each scan has to step.
-    private mutating func compactSlowIndex() {
+    /// Drops the deleted entries over which a query or a listing has had to step.
+    private mutating func compactDeletedRange() {
         let began = Mailbox.clock
-        guard began >= self.indexRestsUntil, let prefix = self.engine.counters.slowIndex.withLock({ $0 }) else {
-            return
-        }
-        self.engine.database.compact(from: prefix, to: prefix.afterPrefix ?? prefix)
-        self.engine.counters.slowIndex.withLock { if $0 == prefix { $0 = nil } }
+        guard began >= self.rangeRestsUntil, let range = self.engine.takeDeletedRange() else { return }
+        self.engine.database.compact(from: range.first, to: range.last)
         let now = Mailbox.clock
-        self.indexRestsUntil = now + (now - began) * Self.indexRestFactor
+        self.rangeRestsUntil = now + (now - began) * Self.rangeRestFactor
     }
 
     /// Frees the files that LevelDB keeps until its memtable is full, which on a full disk may never happen. These are

@@ -94,11 +94,4 @@ extension LevelDBEngine {
             return order < 0 || order == 0 && key.count < other.count
         }
     }
-
-    /// The CPU time of the calling thread in nanoseconds. Unlike elapsed time, it excludes waits for the disk.
-    private static var threadTime: Int64 {
-        var time = timespec()
-        clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-        return Int64(time.tv_sec) * 1_000_000_000 + Int64(time.tv_nsec)
-    }
 }
