@@ -64,6 +64,32 @@ func unknown(_ began: Int64, _ ended: Int64, _ action: HistoryCommand.Action, is
         #expect(HistoryChecker(stepsMax: 200_000).check(history).isEmpty)
     }
 
+    /// Writes pile up like this while a lock is waiting for a node. `a=1` is a `SET`, and `a?1` is a `GET` with its reply.
+    @Test func pipelinesOfUnseenWritesAreDecidedQuickly() {
+        let pipelines: [(began: Int64, ended: Int64, commands: String)] = [
+            (0, 1, "a=first b=first"), (2, 82, "a=u1 b=u2"), (2, 82, "b=early a=early"),
+            (3, 224, "a=u3 b=u4 a=u5 b=u6"), (4, 225, "a=u7 b=u8 a=u9 b=u10"), (5, 225, "a=u11 b=u12 a=u13 b=u14"),
+            (6, 202, "b=own a=u15 b?own"), (7, 244, "a=u16 b=u17 a=third b=fourth a=fifth b=sixth"),
+            (8, 202, "b=late a?third b?late a=u18 b=u19 a=u20"), (9, 225, "b=middle a=u21"),
+            (80, 90, "b?early a?early"), (85, 243, "a?early b?early a=u22 b?middle a=u23"),
+            (91, 95, "a?early b?early"), (122, 134, "b?fourth"), (164, 264, "b?sixth a?fifth"),
+        ]
+        var history: [HistoryOperation] = []
+        for (number, pipeline) in pipelines.enumerated() {
+            for (index, word) in pipeline.commands.split(separator: " ").enumerated() {
+                let key = String(word.prefix(1))
+                let value = String(word.dropFirst(2))
+                var operation =
+                    word.contains("=")
+                    ? completed(pipeline.began, pipeline.ended, .set(value), .ok, key: key)
+                    : completed(pipeline.began, pipeline.ended, .get, .string(value), key: key)
+                operation.place = HistoryOperation.PipelinePlace(pipeline: "p\(number)", index: index)
+                history.append(operation)
+            }
+        }
+        #expect(HistoryChecker(stepsMax: 200_000).check(history).isEmpty)
+    }
+
     @Test func commandsReplyAsInRedis() {
         let conversation: [(action: HistoryCommand.Action, result: HistoryResult?)] = [
             (.get, .null), (.setIfPresent("a"), .null), (.delete, .integer(0)), (.require(nil), .ok),

@@ -101,9 +101,13 @@ struct OrderSearch {
             else { continue }
             self.stepCount += 1
             guard let successor = self.appending(completed: index, to: prefix) else { continue }
-            if self.plan.completed[index].writtenKeys.isEmpty, successor.spent == prefix.spent {
+            let changesNothing =
+                self.plan.completed[index].writtenKeys.isEmpty
+                || self.plan.completed[index].isUnseen && successor.position.values == prefix.position.values
+            if changesNothing, successor.spent == prefix.spent {
                 // A read that is valid now can be moved here in any valid order, so no alternative needs to be tried.
-                // The same holds for a write that changes nothing and rules out no further unknown operation.
+                // The same holds for a write that changes nothing, or replaces one unseen value with another, if it rules
+                // out no further unknown operation.
                 self.visit(successor)
                 return
             }

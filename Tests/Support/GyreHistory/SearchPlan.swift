@@ -14,6 +14,9 @@ struct SearchPlan {
         let steps: [Step]
         let results: [HistoryResult]
         let writtenKeys: [String]
+        /// Whether no result can depend on the operation. It only sets values that no client has seen, and the group
+        /// has no command that reveals merely whether a key exists.
+        let isUnseen: Bool
         /// The operations that can be ordered next when this is the earliest completed operation not yet ordered.
         var candidates: [Int] = []
         /// The numbers of the unknown operations that cannot take effect after this operation.
@@ -47,13 +50,20 @@ struct SearchPlan {
             }
         }
 
+        let hasOnlyGetsAndSets = group.operations.lazy.flatMap(\.commands).allSatisfy { command in
+            switch command.action {
+            case .get, .set, .require: true
+            default: false
+            }
+        }
         let operations = group.operations.sorted { $0.ended < $1.ended }
         for operation in operations {
             guard let results = operation.results else { continue }
             self.completed.append(
                 Completed(
                     operation: operation, steps: steps(operation), results: results,
-                    writtenKeys: operation.writtenKeys))
+                    writtenKeys: operation.writtenKeys,
+                    isUnseen: hasOnlyGetsAndSets && operation.commands.allSatisfy(unobserved.isUnseenSet)))
         }
 
         let fenced = operations.filter { $0.outcome == .unknown(isFenced: true) }

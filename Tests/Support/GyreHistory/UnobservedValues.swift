@@ -39,6 +39,9 @@ struct UnobservedValues {
         }
     }
 
+    /// Whether the command is a plain `SET` of a value that no client has seen.
+    func isUnseenSet(_ command: HistoryCommand) -> Bool { self.simplify(command) == .set(self.placeholder) }
+
     func simplify(_ command: HistoryCommand) -> HistoryCommand.Action {
         switch command.action {
         case .set(let text): .set(self.simplify(text, in: command.key))
