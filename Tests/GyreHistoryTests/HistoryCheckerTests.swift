@@ -87,7 +87,7 @@ func unknown(_ began: Int64, _ ended: Int64, _ action: HistoryCommand.Action, is
                 history.append(operation)
             }
         }
-        #expect(HistoryChecker(stepsMax: 200_000).check(history).isEmpty)
+        #expect(HistoryChecker(stepsMax: 1_000).check(history).isEmpty)
     }
 
     @Test func commandsReplyAsInRedis() {
