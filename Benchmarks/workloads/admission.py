@@ -6,12 +6,32 @@ The workload fails unless the largest number of clients gets at least 0.7 of the
 import argparse
 import sys
 import time
+from functools import partial
+from statistics import median
+from typing import NamedTuple
 
-from support.rig import Rig, resp_ports
-from support.workload import Report, Setup
+from support.paired import sample
+from support.rig import Result, Rig, resp_ports
+from support.workload import Report, Setup, rounded, with_range
 
 SCRIPT = "EVAL redis.call('INCR',KEYS[1])~return~redis.call('INCR',KEYS[2]) 2 a:KEY b:KEY"
 REQUIRED_RATIO = 0.7
+
+
+class Round(NamedTuple):
+    result: Result
+    messages_per_success: float
+
+
+def row(clients: int, rounds: list[Round]) -> list[str]:
+    results = [one.result for one in rounds]
+    figures = [
+        sum(result.overloaded for result in results),
+        sum(result.errors - result.overloaded for result in results),
+        max(result.longest for result in results),
+        median(one.messages_per_success for one in rounds),
+    ]
+    return [f"{clients:,}", with_range([result.rate for result in results], rounded), *(f"{figure:,.0f}" for figure in figures)]
 
 
 def increase_clients(rig: Rig, setup: Setup) -> Report:
@@ -25,20 +45,20 @@ def increase_clients(rig: Rig, setup: Setup) -> Report:
         return sum(node.metric("gyre_peer_messages_total") for node in nodes) / 2
 
     rig.load_allowing_errors(ports, options.commands, 2, setup.keys, 16)
-    table = [["Clients", "Successes/s", "OVERLOADED", "Other errors", "Longest wait (ms)", "Messages per success"]]
-    results = []
-    before = count_messages()
-    for clients in sorted(options.clients):
+
+    def run_round(clients: int) -> Round:
+        before = count_messages()
         result = rig.load_allowing_errors(ports, options.commands, setup.seconds, setup.keys, clients)
-        after = count_messages()
-        messages = (after - before) / max(1, result.rate * setup.seconds)
-        before = after
-        figures = [clients, result.rate, result.overloaded, result.errors - result.overloaded, result.longest, messages]
-        table.append([f"{figure:,.0f}" for figure in figures])
-        results.append(result)
-    ratio = results[-1].rate / max(1, *(result.rate for result in results))
+        return Round(result, (count_messages() - before) / max(1, result.rate * setup.seconds))
+
+    counts = sorted(options.clients)
+    samples = sample([partial(run_round, clients) for clients in counts], setup.rounds)
+    table = [["Clients", "Successes/s", "OVERLOADED", "Other errors", "Longest wait (ms)", "Messages per success"]]
+    table += [row(clients, rounds) for clients, rounds in zip(counts, samples, strict=True)]
+    rates = [median(one.result.rate for one in rounds) for rounds in samples]
+    ratio = rates[-1] / max(1, *rates)
     failure = None
-    if any(result.errors != result.overloaded for result in results):
+    if any(one.result.errors != one.result.overloaded for rounds in samples for one in rounds):
         failure = "some requests failed with an error other than OVERLOADED"
     elif ratio < REQUIRED_RATIO:
         failure = f"the rate fell below {REQUIRED_RATIO} of the best one"

@@ -9,7 +9,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from support.rig import Cluster, Result, Rig, resp_ports
-from support.workload import Report, Setup, Table
+from support.workload import Report, Setup, Table, rounded, with_range
 
 VALUE_BYTES = 4_000
 WRITES = "SET hot:KEY VALUE100"
@@ -44,14 +44,14 @@ def row(title: str, runs: list[Run], data_bytes: float = 0) -> list[str]:
     pauses = [run.receipt["pause_ms"] for run in runs if run.receipt.get("pause_ms") is not None]
     cells = [
         title,
-        f"{seconds:.1f}" if seconds else "",
+        with_range([run.seconds for run in runs], "{:.1f}".format) if seconds else "",
         f"{data_bytes / seconds / 1e6:.0f}" if data_bytes else "",
         f"{max(pauses):.0f}" if pauses else "",
     ]
     windows = [window for run in runs for window in run.windows]
     if not windows:
         return [*cells, "", "", ""]
-    cells.append(f"{statistics.median(window.rate for window in windows):,.0f}")
+    cells.append(with_range([statistics.median(window.rate for window in run.windows) for run in runs], rounded))
     cells.append(f"{statistics.median(window.p99 for window in windows):.1f}")
     cells.append(f"{max(window.longest for window in windows):.0f}")
     return cells
@@ -62,22 +62,31 @@ def backup_rows(rig: Rig, nodes: Cluster, setup: Setup) -> Table:
     store = rig.directory / "backups"
     load = partial(rig.load, resp_ports(nodes), WRITES, setup.seconds, HOT_KEYS)
     back_up = partial(nodes[0].json, "backup", store, timeout=TIMEOUT)
-    table = [row("Full backup, no clients", [run_task(back_up, None)], data_bytes)]
-    shutil.rmtree(store)
-    full = run_task(back_up, load)
-    undisturbed = []
-    incremental = []
-    # The rounds alternate because the speed of the machine varies.
-    for _ in range(setup.rounds):
-        undisturbed.append(Run(0, {}, [load()]))
-        incremental.append(run_task(back_up, load))
-    table.append(row("64 writers, no backup", undisturbed))
-    table.append(row("Full backup, 64 writers", [full], data_bytes))
-    table.append(row("Incremental backup, 64 writers", incremental))
-    (target,) = rig.cluster(setup.gyre, 1)
-    restore = partial(target.json, "restore", store, timeout=TIMEOUT)
-    table.append(row("Restore into one node", [run_task(restore, None)], data_bytes))
-    return table
+
+    def back_up_anew(writers: Callable[[], Result] | None) -> Run:
+        if store.exists():
+            shutil.rmtree(store)
+        return run_task(back_up, writers)
+
+    def restore() -> Run:
+        (target,) = rig.cluster(setup.gyre, 1)
+        run = run_task(partial(target.json, "restore", store, timeout=TIMEOUT), None)
+        target.kill()
+        shutil.rmtree(target.data)
+        return run
+
+    # The tasks alternate because the speed of the machine varies.
+    rounds = [
+        (back_up_anew(None), Run(0, {}, [load()]), back_up_anew(load), run_task(back_up, load), restore()) for _ in range(setup.rounds)
+    ]
+    alone, undisturbed, full, incremental, restores = map(list, zip(*rounds, strict=True))
+    return [
+        row("Full backup, no clients", alone, data_bytes),
+        row("64 writers, no backup", undisturbed),
+        row("Full backup, 64 writers", full, data_bytes),
+        row("Incremental backup, 64 writers", incremental),
+        row("Restore into one node", restores, data_bytes),
+    ]
 
 
 def measure(setup: Setup) -> Report:

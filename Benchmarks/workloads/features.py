@@ -14,9 +14,9 @@ from features.sizes import Shape
 from features.states import start_gyre, start_valkey
 from features.store import GyreStore, Store
 from features.tables import ROWS
-from support.paired import medians
+from support.paired import median_of, sample
 from support.rig import Rig
-from support.workload import Report, Setup, rounded
+from support.workload import Report, Setup, rounded, with_range
 
 GROWTH_MAX = 4
 # This is added to both sizes, so that gossip cannot multiply the traffic of an operation that has almost none.
@@ -45,6 +45,8 @@ class Result:
     gyre: list[Usage]
     # Empty if Valkey has no equivalent.
     valkey: list[Usage]
+    # Gyre's CPU time at the large size in each round.
+    large_rounds: list[float]
 
     def per_unit(self, figures: list[float]) -> list[float]:
         if self.row.growth is LINEAR and figures:
@@ -90,7 +92,8 @@ class Result:
     def published_cells(self) -> list[str]:
         """The manual shows the time of the whole operation, so that all rows have the same unit."""
         valkey = figure(self.valkey[1].cpu_microseconds) if self.valkey else ""
-        return [self.row.title, self.sizes, *(figure(usage.cpu_microseconds) for usage in self.gyre), valkey]
+        large = with_range(self.large_rounds, figure) if len(self.large_rounds) > 1 else figure(self.large_rounds[0])
+        return [self.row.title, self.sizes, figure(self.gyre[0].cpu_microseconds), large, valkey]
 
 
 def open_session(row: Row, store: Store) -> Session:
@@ -140,8 +143,10 @@ def measure_row(row: Row, stores: list[Store], setup: Setup) -> Result:
             measurements.append(measurement(variant, session, setup.seconds))
             store.wait_until_idle()
         rounds = 1 if row.state is State.UNSHARED else setup.rounds
-        usages = [Usage(*figures) for figures in medians(measurements, rounds)]
-    return Result(row, [store.shape.counts[row.sizes] for store in stores[:2]], usages[:2], usages[2:])
+        samples = sample(measurements, rounds)
+    usages = [Usage(*median_of(figures)) for figures in samples]
+    counts = [store.shape.counts[row.sizes] for store in stores[:2]]
+    return Result(row, counts, usages[:2], usages[2:], [usage.cpu_microseconds for usage in samples[1]])
 
 
 def measure_group(rows: list[Row], setup: Setup) -> Iterator[Result]:

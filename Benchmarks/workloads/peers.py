@@ -91,5 +91,5 @@ def report(results: dict[str, dict[str, list[Figures]]]) -> Report:
                 [f"{operation}, {name}", rate, spread, ratio, f"{figures.p99_ms:.1f}", cpu, f"{figures.generator_share * 100:.0f}"]
             )
             cells = summary.setdefault(name, [name] if name in results["Write"] else [name, "", "", ""])
-            cells.extend([rate, ratio, cpu])
+            cells.extend([f"{rate} ({spread})", ratio, cpu])
     return Report(table, " ".join(sorted(notes)), [SUMMARY_HEADER, *summary.values()])
