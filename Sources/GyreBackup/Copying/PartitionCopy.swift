@@ -8,7 +8,7 @@ import NIOCore
 
 /// Updates one partition of a backup to match the replicas of its owners. Not thread-safe.
 ///
-/// The copy compares its Merkle tree with each owner's tree in turn, and lists only the leaves that differ. An
+/// The copy compares its Merkle tree with each owner's tree in turn, and lists the leaves that differ. An
 /// unchanged partition therefore costs one small request per owner, and so does each further owner that is in sync with
 /// the first. Records of the earlier backup are reused if their digests match.
 final class PartitionCopy {
@@ -67,9 +67,7 @@ final class PartitionCopy {
             let replaced = Set(differing)
             for name in self.stored.keys where replaced.contains(self.shape.leaf(of: name.token)) { self.remove(name) }
         }
-        // The empty leaves of an empty copy do not differ, and would split the partition into hundreds of requests.
-        let isEmpty = self.stored.isEmpty && self.known.isEmpty
-        for leaves in isEmpty && !differing.isEmpty ? [0..<MerkleShape.leavesPerPartition] : differing.runs {
+        for leaves in self.ranges(covering: differing) {
             // If nothing is known yet, fetch all records in one disk pass. Otherwise fetch only the changes.
             if leaves.contains(where: { self.tree.leaf($0) != 0 }) || !self.known.isEmpty {
                 try await self.takeChanges(in: leaves, from: owner)
@@ -133,6 +131,16 @@ final class PartitionCopy {
             }
         default: throw BackupError.unexpectedResponse
         }
+    }
+
+    private func ranges(covering leaves: [Int]) -> [Range<Int>] {
+        guard !leaves.isEmpty else { return [] }
+        var ranges = LeafRanges()
+        for (name, object) in self.stored {
+            let bytes = object.place?.length ?? self.staged[name]?.readableBytes ?? 0
+            ranges.add(recordBytes: bytes, in: self.shape.leaf(of: name.token))
+        }
+        return ranges.covering(leaves)
     }
 
     private func takeAll(in leaves: Range<Int>, from owner: NodeID) async throws {
@@ -282,20 +290,5 @@ final class PartitionCopy {
 
     private func addBucket(_ bucket: ByteBuffer) -> ByteBuffer {
         self.buckets.insert(ByteBuffer(bytes: bucket.readableBytesView)).memberAfterInsert
-    }
-}
-
-extension [Int] {
-    /// Groups consecutive numbers into ranges. The array must be in ascending order.
-    fileprivate var runs: [Range<Int>] {
-        var runs: [Range<Int>] = []
-        for number in self {
-            if let last = runs.last, last.upperBound == number {
-                runs[runs.count - 1] = last.lowerBound..<number + 1
-            } else {
-                runs.append(number..<number + 1)
-            }
-        }
-        return runs
     }
 }
