@@ -25,7 +25,7 @@ package enum Simulation {
     ) -> SimulationResult {
         if options.faults.contains(.addresses) { return IdentityWorld.run(options) }
         if options.faults.contains(.marks) { return MarkWorld.run(options) }
-        if options.regions > 1 { return RegionRun.run(options) }
+        if options.regions > 1 { return RegionRun.run(options, trace: trace) }
         let world =
             switch options.workload {
             case .mixed, .ordered: SimWorld(options: options)

@@ -143,11 +143,12 @@ struct SimulateCommand: AsyncParsableCommand {
     }
 
     private func validateWorkload(_ options: SimulationOptions) throws {
-        let isOneCluster = options.regions == 1 && !options.faults.contains(.addresses) && self.scenario == nil
-        guard self.traceKey == nil || isOneCluster && self.seeds == 1 && !self.json else {
+        let isTraceable = !options.faults.contains(.addresses) && self.scenario == nil
+        let isOneCluster = options.regions == 1 && isTraceable
+        guard self.traceKey == nil || isTraceable && self.seeds == 1 && !self.json else {
             throw ValidationError(
-                "--trace-key traces one run of one cluster, so it cannot be used with --seeds, --json, --regions, "
-                    + "--scenario or --faults addresses")
+                "--trace-key traces one run, so it cannot be used with --seeds, --json, --scenario or --faults addresses"
+            )
         }
         if options.workload == .backup { return try self.validateBackupWorkload(options, isOneCluster: isOneCluster) }
         if options.workload == .ordered, !isOneCluster || self.faults.split(separator: ",").contains("upgrade") {

@@ -28,6 +28,7 @@ final class FeedMirror {
                 let page = try? FeedPage(fieldBytes: body)
             else { return }
             if page.hasGap || self.cursor == nil {
+                self.world.trace?.note("the feed reader lists all keys; \(page.cursor.gone) members are gone")
                 for name in self.world.storedNames { self.seen[name] = self.world.joined(name).context }
                 self.living = []
             }

@@ -81,8 +81,12 @@ final class RegionRun {
         return Draft(options: options, plan: plan, bucketRandom: random.split("buckets"))
     }
 
-    static func run(_ options: SimulationOptions) -> SimulationResult {
+    static func run(_ options: SimulationOptions, trace: @escaping (String) -> Void) -> SimulationResult {
         let run = RegionRun(options)
+        for world in run.worlds {
+            let region = world.plan.regions.name
+            world.trace = options.tracedKey.map { KeyTrace(world, key: $0) { trace("\(region) \($0)") } }
+        }
         do throws(Violation) {
             let regions = try LinkedRegions(run.worlds)
             try run.serve(regions)
