@@ -28,12 +28,19 @@ final class FeedOperation {
 extension Node {
     private static let feedsMax = 256
 
+    /// The removed members whose logs readers give up. An owner counts only once it is out of the ring. Until the other
+    /// owners have been compared, a failed write of it can still spread, and a new listing could miss that write.
+    private var membersGoneForReaders: Set<NodeID> {
+        let banned = Set(self.ringChange.banned)
+        return banned.isEmpty ? banned : banned.subtracting(self.baseOwners.lazy.map(\.node))
+    }
+
     mutating func beginFeed(_ request: FeedRequest, _ target: ReplyTarget, until deadline: Instant) {
         guard self.feeds.count < Self.feedsMax else { return self.answer(target, .failed(.overloaded)) }
         let places = request.cursor?.places ?? []
-        let gone = UInt64(self.ringChange.banned.count)
         let members = self.membership.members.filter { $0.state != .removed }.map(\.node)
-        let banned = Set(self.ringChange.banned)
+        let banned = self.membersGoneForReaders
+        let gone = UInt64(banned.count)
         let known = Set(members)
         let finished = (request.cursor?.gone ?? gone) &+ UInt64(places.count { $0.isFinal && banned.contains($0.node) })
         // There is a gap if a member was removed before its log was fully read, or if the cursor is from another
@@ -118,7 +125,7 @@ extension Node {
             // The cursor may count more removed members than this cluster has. Lower that count, or the next removal
             // would not be detected as a gap.
             if feed.page.hasGap {
-                feed.page.cursor.gone = min(feed.page.cursor.gone, UInt64(self.ringChange.banned.count))
+                feed.page.cursor.gone = min(feed.page.cursor.gone, UInt64(self.membersGoneForReaders.count))
             }
             feed.page.silent = feed.waiting.compactMap { self.membership.record(of: $0)?.name }
             self.answer(
