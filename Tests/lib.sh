@@ -257,6 +257,9 @@ torture() (
 # The name of a Swift test that bounds a latency begins with `timed`, because Swift Testing cannot select tests by tag.
 # shellcheck disable=SC2034 # The steps read it.
 timed_tests='[./]timed[A-Z]'
+# The test targets that run simulated clusters. They may import only modules that gyre-simulate contains, and not with @testable.
+# shellcheck disable=SC2034 # The steps read it.
+simulation_tests='GyreRedisTests|ScenarioTests|SimulationTests'
 
 # Runs the Swift tests that these options choose. Not through `swift test`, which lets only one run at a time.
 swift_tests() {
