@@ -61,7 +61,9 @@ class Cluster(list[Node]):
         """Waits until every running node reports a healthy cluster that consists of the running nodes."""
         nodes = self.running
         assert nodes, "no node is running"
-        until(lambda: all(node.is_healthy(len(nodes)) for node in nodes), f"the cluster of {len(nodes)} is healthy", seconds)
+        what = f"the cluster of {len(nodes)} is healthy"
+        # Each check starts a process, so frequent checks would take the processor from the nodes.
+        until(lambda: all(node.is_healthy(len(nodes)) for node in nodes), what, seconds, interval=0.25)
 
     def start(self, *, wait: bool = True) -> None:
         """Starts the nodes that are not running."""

@@ -8,15 +8,22 @@ from typing import Any, TypeVar
 from .resp import is_error
 
 T = TypeVar("T")
+LONGEST_ADDED_PAUSE = 0.25
 
 
 def until(condition: Callable[[], T], what: str, seconds: float = 60, interval: float = 0.05) -> T:
-    """Polls `condition` and returns its first true result. `what` completes the sentence "waiting until ..."."""
+    """Polls `condition` and returns its first true result. `what` completes the sentence "waiting until ...".
+
+    A costly condition, such as a command, would take the processor from the nodes. The pause therefore grows to the duration of
+    the check, up to `LONGEST_ADDED_PAUSE`.
+    """
     deadline = time.monotonic() + seconds
-    while not (result := condition()):
+    while True:
+        began = time.monotonic()
+        if result := condition():
+            return result
         assert time.monotonic() < deadline, f"timed out after {seconds} s waiting until {what}"
-        time.sleep(interval)
-    return result
+        time.sleep(max(interval, min(time.monotonic() - began, LONGEST_ADDED_PAUSE)))
 
 
 def served(request: Callable[[], Any], seconds: float = 30) -> Any:
