@@ -53,7 +53,6 @@ def check_restored(cluster, store, receipt, acknowledged):
 @pytest.mark.parametrize(
     ("size", "strict", "rounds"),
     [
-        pytest.param(3, None, 1, id="3-nodes"),
         pytest.param(6, None, 1, id="6-nodes"),
         pytest.param(3, None, 6, id="3-nodes-repeatedly", marks=pytest.mark.long),
         pytest.param(6, None, 6, id="6-nodes-repeatedly", marks=pytest.mark.long),

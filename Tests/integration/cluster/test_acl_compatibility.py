@@ -32,7 +32,7 @@ def test_a_repeated_password_does_not_replace_another(cluster):
     assert "oldest secret of app was replaced" in node.gyre("user", "secret", "app").output
 
 
-@pytest.mark.parametrize("is_concurrent", [False, True])
+@pytest.mark.parametrize("is_concurrent", [pytest.param(False, marks=pytest.mark.long), True])
 def test_commands_can_be_sent_to_every_node(cluster, is_concurrent):
     nodes = cluster(3, partitions=8, resp_cluster="redirect")
     clients = [node.client() for node in nodes]

@@ -3,7 +3,7 @@
 A trial damages at most two stores, so every acknowledged write stays intact on some disk. The trials mostly wait, and therefore run
 concurrently, DAMAGE_PAIRS_JOBS at a time. A seed fixes the faults but not their timing. To repeat one, select it by its ID:
 
-    Tests/run quick 'Tests/integration/cluster/test_damage_pairs.py::test_all_damages_beside_a_second_fault[17]' -m long
+    Tests/run quick 'Tests/integration/cluster/test_damage_pairs.py::test_damage_beside_a_second_fault[17]' -m long
 """
 
 import collections
@@ -84,11 +84,6 @@ def assert_passed(trial):
         pytest.fail(outcome.details, pytrace=False)
 
 
-@pytest.mark.parametrize("seed", [4, 13, 14, 15])
-def test_damage_beside_a_second_fault(trials, seed):
-    assert_passed(trials[seed])
-
-
 @pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.long) for seed in range(1, 10))])
 def test_damage_on_any_owners_loses_only_the_keys_without_an_intact_copy(cluster, seed):
     generator = random.Random(seed)
@@ -118,7 +113,7 @@ def test_damage_on_any_owners_loses_only_the_keys_without_an_intact_copy(cluster
     assert_served(nodes, intact | dict.fromkeys(lost))
 
 
-@pytest.mark.long
-@pytest.mark.parametrize("seed", range(200))
-def test_all_damages_beside_a_second_fault(trials, seed):
+# Seed 13 loses a log during a join.
+@pytest.mark.parametrize("seed", [pytest.param(seed, marks=[] if seed == 13 else pytest.mark.long) for seed in range(200)])
+def test_damage_beside_a_second_fault(trials, seed):
     assert_passed(trials[seed])

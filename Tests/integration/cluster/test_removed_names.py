@@ -42,6 +42,7 @@ def remove(node, name):
     assert node.http("DELETE", f"/buckets/{name}/props").status == 204
 
 
+@pytest.mark.long
 def test_new_names_are_accepted_after_many_removals(cluster):
     (node,) = cluster(1, partitions=8, durability="none")
     add_and_remove_users(node, "user", LIMIT)

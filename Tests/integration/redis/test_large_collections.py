@@ -162,6 +162,7 @@ def test_killed_node_catches_up_on_large_collections(nodes, both, count):
         both.compare_random_commands(count)
 
 
+@pytest.mark.long
 def test_full_set_refuses_additions_can_shrink_and_is_restored_from_a_backup(nodes, both, tmp_path):
     clients = both.clients
 

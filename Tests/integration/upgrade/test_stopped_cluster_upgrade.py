@@ -47,6 +47,8 @@ CHECKS = {f"release-{release}": functools.partial(check_release, release) for re
 CHECKS |= {"format21": check_format21, "format25": check_format25, "format27": check_format27}
 # The node that was leaving when the cluster was killed.
 LEAVING = {"format27": "n3"}
+# CI removes a node only from the oldest and the newest release, and from the cluster with an unfinished ring change.
+CI_REMOVALS = {f"release-{RELEASES[0]}", f"release-{RELEASES[-1]}", *LEAVING}
 REPLICAS = 3
 
 
@@ -115,7 +117,7 @@ def test_nodes_start_one_at_a_time_and_serve_with_a_quorum(cluster, recording):
 
 # n1 has coordinated the writes and has hints. They are meant for n3.
 @pytest.mark.parametrize("lost", ["n1", pytest.param("n3", marks=pytest.mark.long)])
-@pytest.mark.parametrize("recording", CHECKS)
+@pytest.mark.parametrize("recording", [pytest.param(name, marks=[] if name in CI_REMOVALS else pytest.mark.long) for name in CHECKS])
 def test_node_that_never_returns_is_removed(cluster, recording, lost):
     recorded = Recorded(cluster, recording)
     first, second, *_ = [recorded.start(name) for name in recorded.directories if name != lost]
