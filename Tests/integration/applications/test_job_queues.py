@@ -146,7 +146,8 @@ def test_bullmq(port):
     from bullmq import Queue, Worker
 
     async def use():
-        options, done = {"connection": f"redis://127.0.0.1:{port}"}, []
+        # The default socket timeout equals the worker's blocking time. If `close` fails to cancel the read, it is retried for minutes.
+        options, done = {"connection": f"redis://127.0.0.1:{port}?socket_timeout=60"}, []
 
         async def work(job, _):
             done.append(job.data["number"])
