@@ -186,11 +186,14 @@ def test_only_one_script_creates_an_undeclared_key(nodes):
 
 
 def test_absent_undeclared_keys_count_towards_the_limit(nodes):
+    # Formatting numbers for each key would reach the script's limit on CPU time on a slow machine.
     script = """
         redis.call('set', KEYS[1], 1)
+        local endings = {}
+        for i = 1, 100 do endings[i] = ':' .. i end
         for page = 1, 1311 do
-            local keys = {}
-            for i = 1, 100 do keys[i] = 'absent:' .. page .. ':' .. i end
+            local keys, prefix = {}, 'absent:' .. page
+            for i, ending in ipairs(endings) do keys[i] = prefix .. ending end
             redis.call('exists', unpack(keys))
         end"""
     client = nodes[0].client()
