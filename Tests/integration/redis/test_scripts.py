@@ -186,12 +186,12 @@ def test_only_one_script_creates_an_undeclared_key(nodes):
 
 
 def test_absent_undeclared_keys_count_towards_the_limit(nodes):
-    # Formatting numbers for each key would reach the script's limit on CPU time on a slow machine.
+    # Few calls and few formatted numbers keep the script below its limit on CPU time on a slow machine.
     script = """
         redis.call('set', KEYS[1], 1)
         local endings = {}
-        for i = 1, 100 do endings[i] = ':' .. i end
-        for page = 1, 1311 do
+        for i = 1, 1000 do endings[i] = ':' .. i end
+        for page = 1, 132 do
             local keys, prefix = {}, 'absent:' .. page
             for i, ending in ipairs(endings) do keys[i] = prefix .. ending end
             redis.call('exists', unpack(keys))
