@@ -193,7 +193,7 @@ extension ExchangeAnswer {
 /// - 7 stored lease: u64
 /// - 8 final lease: u64
 /// - 9 backlogs: varint count (≤ 4,096), then that many nodes
-/// - 10 member leases: varint count (≤ 4,096), then that many nodes, each followed by a u64
+/// - 10 member leases: varint count (≤ 4,096), then that many nodes in ascending order, each followed by a u64
 extension RepairMessage {
     private enum Kind {
         // On the wire; never renumber.
@@ -282,8 +282,11 @@ extension RepairMessage {
         case Kind.finalLease: self = .finalLease(try buffer.readFixed())
         case Kind.memberLeases:
             var numbers: [NodeID: UInt64] = [:]
+            var previous: NodeID?
             for _ in 0..<(try buffer.readCount(countMax: Self.nodesMax, elementBytesMin: 16)) {
                 let node = try buffer.readNode()
+                if let previous, node <= previous { throw .invalid(field: "order of members") }
+                previous = node
                 numbers[node] = try buffer.readFixed(as: UInt64.self)
             }
             self = .memberLeases(numbers)

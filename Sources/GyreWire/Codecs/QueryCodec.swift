@@ -103,8 +103,11 @@ extension IndexEntry {
         if sizeClass == 0 {
             self.init(position: position, record: try buffer.readCounted(bytesMax: Self.recordBytesMax))
         } else {
-            self.init(
-                position: position, sizeClass: sizeClass, digest: try buffer.readFlag() ? try buffer.readFixed() : 0)
+            guard Self.sizeClasses.contains(sizeClass) else { throw .invalid(field: "size class") }
+            let hasDigest = try buffer.readFlag()
+            let digest: UInt64 = hasDigest ? try buffer.readFixed() : 0
+            guard hasDigest == (digest != 0) else { throw .invalid(field: "digest") }
+            self.init(position: position, sizeClass: sizeClass, digest: digest)
         }
     }
 }

@@ -82,8 +82,9 @@ extension Failure {
         case 2: form = try .unknown(needed: buffer.readFixed(), got: buffer.readFixed())
         case 3: form = .overloaded
         case 4:
-            let limit = Int(min(try buffer.readFixed(as: UInt64.self), 1 << 62))
-            form = .tooLarge(Self.guessedLimit(limit), limit)
+            let limit = try buffer.readFixed(as: UInt64.self)
+            guard limit <= 1 << 62 else { throw .invalid(field: "limit") }
+            form = .tooLarge(Self.guessedLimit(Int(limit)), Int(limit))
         case 5: form = .timeout
         case 6:
             let reason = try buffer.readReason()
