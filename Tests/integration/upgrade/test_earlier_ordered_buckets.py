@@ -47,14 +47,16 @@ def test_the_keys_move_to_their_new_owners(cluster):
 @pytest.mark.parametrize("step", [7, pytest.param(1, marks=pytest.mark.long)])
 def test_an_interrupted_conversion_is_completed(cluster, step):
     def converted():
-        """The number of records and hints that the node has after a complete start."""
+        """The number of hints that the node has after a complete start."""
         node.start(env={})
-        counts = until(lambda: (row := member_status(node, "n1"))["keys"] is not None and (row["keys"], row["tombstones"]), "it reports")
+        keys = until(lambda: member_status(node, "n1")["keys"], "the node reports its keys")
+        # One commit removes all of about 200 converted records. The node then slowly delivers some of the hints to itself.
+        assert keys < 100, "the converted records remain"
         hints = until(lambda: node.metric("gyre_hints_pending"), "the metrics have the hints")
         node.kill()
         shutil.rmtree(node.data)
         shutil.copytree(original, node.data)
-        return counts, hints
+        return hints
 
     node = recorded_nodes(cluster)[0]
     original = shutil.copytree(node.data, cluster.directory / "original")
