@@ -142,6 +142,11 @@ extension SimWorld {
         let limit = self.queue.now.advanced(by: most)
         try self.poll(until: limit, isDone: { self.isAgreed })
         if self.isAgreed { return }
+        throw Violation("INV 8", "the nodes do not agree on the ring \(when): \(self.ringSummary)")
+    }
+
+    /// Each node's view of the ring, for the message of a violation.
+    var ringSummary: String {
         let rings = self.nodes.map { machine in
             "\(machine.index) \(machine.role): "
                 + (machine.incarnation.map {
@@ -151,8 +156,7 @@ extension SimWorld {
                         + " members \($0.node.membership.members.map { "\($0.name) \($0.state) \($0.liveness)" })"
                 } ?? "down")
         }
-        throw Violation(
-            "INV 8", "the nodes do not agree on the ring \(when): \(rings), requested changes \(self.operatorRequests)")
+        return "\(rings), requested changes \(self.operatorRequests)"
     }
 
     /// INV 33: the cluster has exactly one ID within bounded time. One that began without an ID needs a ring change.

@@ -191,7 +191,9 @@ final class RegionRun {
         try self.upgradeRefusedNodes()
         try regions.wait(.seconds(8))
         try self.expect("INV 8", regions) {
-            self.worlds.first { !$0.isAgreed }.map { "the nodes of \($0.plan.regions.name) do not agree on the ring" }
+            self.worlds.first { !$0.isAgreed }.map {
+                "the nodes of \($0.plan.regions.name) do not agree on the ring: \($0.ringSummary)"
+            }
         }
         // If all of a region's machines were replaced during a cut, the operator must supply their addresses.
         for region in self.worlds.indices where self.worlds[region].members.allSatisfy(\.isLate) {
