@@ -24,8 +24,8 @@ protocol GapHost: NodeContext, ~Copyable {
     /// The leaves of a partition whose sums may be wrong.
     func unreliableLeaves(of partition: Int) -> LeafSet
     func hasPendingBallotWrites(in tokens: ClosedRange<Token>) -> Bool
-    /// Whether hints for `node` remain from before this node started.
-    func hasEarlierHints(for node: NodeID) -> Bool
+    /// Whether a hint from before this node started may contain a write that neither `node` nor the local store has.
+    func mayHaveForgottenHints(for node: NodeID) -> Bool
     mutating func nextTag() -> UInt64
     /// Schedules a scan of these leaves, which corrects their sums.
     mutating func survey(_ leaves: LeafSet, of partition: Int)
@@ -325,7 +325,7 @@ final class Gaps<Host: GapHost & ~Copyable> {
         guard let peer = round.peers.last else { return self.endRound(partition, host) }
         guard host.isReachable(peer) else { return self.finishPeer(partition, vouching: LeafSet(), &host) }
         // A hint from before the loss may contain a proposal that this node has forgotten.
-        let mayVouch = !host.hasEarlierHints(for: peer)
+        let mayVouch = !host.mayHaveForgottenHints(for: peer)
         self.partitions[partition]?.round?.current = mayVouch ? round.leaves : LeafSet()
         self.ask(partition, as: GapRound.Step.askingBefore, &host)
     }

@@ -24,6 +24,8 @@ enum DiskWork {
     indirect case catchUp(JournalLag, put: UInt64, after: JournalMark?)
     /// Replacing a corrupt record.
     case heal(ObjectName)
+    /// Reading a hint for the `HealOperation` with this tag.
+    case hintForHeal(UInt64)
     /// Reserving dot counters.
     case lease
     /// Storing a new author ID.
@@ -179,6 +181,7 @@ extension Node {
             if case .refused(.corrupt) = outcome { self.beginHeal(name) }
         case .catchUp(let lag, let tag, let mark): self.onCatchUpRead(lag, tag, after: mark, outcome)
         case .heal(let name): self.onHealStored(name, outcome)
+        case .hintForHeal(let heal): self.onHintForHealRead(heal, outcome)
         case .gap(let work): self.gaps.onDiskReply(work, outcome, &self)
         case .checkpoint: self.checkpoints.onDiskReply(outcome, &self)
         case .lease:

@@ -35,6 +35,8 @@ struct HintDelivery {
     /// The ring generation when the delivery began.
     let generation: UInt64
     let deadline: Instant
+    /// Whether the key lies in a gap of this node, whose own store has yet to merge the hint.
+    var mayBeForgotten: Bool
 }
 
 /// The search for expired values among the hints for an unreachable node.
@@ -54,6 +56,8 @@ struct HintTarget {
     let node: NodeID
     /// Whether the backlog began before this node started.
     var isRecovered = false
+    /// Whether a hint may contain a write that this node has lost, and that has not reached the target.
+    var mayHaveForgottenWrites = false
     /// From when on the backlog counts as lasting; nil until the first tick after it has begun.
     var lastingAt: Instant?
     var sweep = HintSweep()
@@ -69,6 +73,8 @@ struct HintTarget {
     var isLast = false
     /// Whether a delivery has failed in this pass.
     var hasFailed = false
+    /// Whether a hint that may be forgotten was neither delivered nor merged locally in this pass.
+    var hasLeftForgottenWrite = false
     /// The earliest time for the next batch.
     var nextAt = Instant.start
     /// When the current batch began.

@@ -15,6 +15,8 @@ protocol HandoffHost: NodeContext, ~Copyable {
     /// The owners of a key. While the ring changes, these are the owners in both rings.
     func allOwners(of token: Token) -> [NodeID]
     func isInFlight(_ tag: UInt64) -> Bool
+    /// Whether the local store may have lost the record with this token.
+    func isInGap(_ token: Token) -> Bool
     /// The record without the values that have expired long enough ago to be removed; nil if it has none.
     mutating func withoutExpiredValues(_ record: ByteBuffer, of name: ObjectName) -> ByteBuffer?
     /// The sequence numbers of a client's puts that are in flight.
@@ -54,7 +56,9 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
 
     /// Resumes the work recorded on disk. `client` is the client ID for the node's own writes in this incarnation.
     init(_ recovered: RecoveredState, _ options: NodeOptions, me: NodeID, incarnation: UInt64, client: UInt64) {
-        self.targets = recovered.hints.map(\.target).sorted().map { HintTarget(node: $0, isRecovered: true) }
+        self.targets = recovered.hints.map(\.target).sorted().map {
+            HintTarget(node: $0, isRecovered: true, mayHaveForgottenWrites: true)
+        }
         self.deliveries = SlotTable(kind: .delivery, incarnation: incarnation)
         self.catchUps = CatchUps(client: client)
         self.storedMissedNodes = recovered.missedWrites.map(MissedWrites.nodes(in:)) ?? []
@@ -93,9 +97,9 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         return Array(nodes.sorted().prefix(RepairMessage.nodesMax))
     }
 
-    /// Whether hints for `node` may remain from before this node started.
-    func hasEarlierHints(for node: NodeID) -> Bool {
-        self.index(of: node).map { self.targets[$0].isRecovered } ?? false
+    /// Whether a hint from before this node started may contain a write that neither `node` nor the local store has.
+    func mayHaveForgottenHints(for node: NodeID) -> Bool {
+        self.index(of: node).map { self.targets[$0].mayHaveForgottenWrites } ?? false
     }
 
     /// Whether the limit on the number of targets allows a hint for `node`.
@@ -231,6 +235,7 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         self.targets[index].isListing = false
         guard case .listed(let page) = outcome else {
             self.targets[index].isLast = true
+            self.targets[index].hasLeftForgottenWrite = true
             return self.deliveryEnded(target, failed: true, &host)
         }
         if page.entries.isEmpty, self.targets[index].cursor == nil, !self.targets[index].hasNews {
@@ -264,11 +269,14 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         // If the target no longer owns the key, all current owners receive the hint.
         let receivers = owners.contains(target) ? [target] : owners
         guard !receivers.isEmpty else { return self.deliveryEnded(target, failed: true, &host) }
+        // The gap cannot wait for the target, which may need this node's record to verify the hint.
+        let mayBeForgotten = host.isInGap(name.token) && owners.contains(host.me)
         let tag = self.deliveries.insert(
             HintDelivery(
                 target: target, name: name, digest: digest, waiting: receivers,
                 generation: host.ringGeneration,
-                deadline: host.now.instant.advanced(by: host.options.handoff.timeout)))
+                deadline: host.now.instant.advanced(by: host.options.handoff.timeout), mayBeForgotten: mayBeForgotten))
+        if mayBeForgotten, !receivers.contains(host.me) { host.mergeHint(record, of: name, delivery: tag) }
         for node in receivers {
             if node == host.me {
                 host.mergeHint(record, of: name, delivery: tag)
@@ -280,17 +288,22 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
 
     /// A receiver has answered a delivery.
     func onDelivered(to node: NodeID, _ tag: UInt64, _ outcome: ReplicateOutcome, _ host: inout Host) {
-        guard let index = self.deliveries.index(of: tag), self.deliveries[index].waiting.contains(node)
-        else { return }
-        let target = self.deliveries[index].target
-        guard outcome == .durable else {
-            _ = self.deliveries.remove(index)
-            return self.deliveryEnded(target, failed: true, &host)
-        }
+        guard let index = self.deliveries.index(of: tag) else { return }
+        if node == host.me, outcome == .durable { self.deliveries[index].mayBeForgotten = false }
+        guard self.deliveries[index].waiting.contains(node) else { return }
+        guard outcome == .durable else { return self.failDelivery(index, &host) }
         self.deliveries[index].waiting.removeAll { $0 == node }
         guard self.deliveries[index].waiting.isEmpty else { return }
         let delivery = self.deliveries.remove(index)
-        self.drop(delivery.name, delivery.digest, of: target, &host)
+        self.drop(delivery.name, delivery.digest, of: delivery.target, &host)
+    }
+
+    private func failDelivery(_ index: Int, _ host: inout Host) {
+        let delivery = self.deliveries.remove(index)
+        if delivery.mayBeForgotten, let target = self.index(of: delivery.target) {
+            self.targets[target].hasLeftForgottenWrite = true
+        }
+        self.deliveryEnded(delivery.target, failed: true, &host)
     }
 
     private func drop(_ name: ObjectName, _ digest: RecordDigest?, of target: NodeID, _ host: inout Host) {
@@ -315,6 +328,8 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
             }
             self.targets[index].cursor = nil
             self.targets[index].hasFailed = false
+            if !self.targets[index].hasLeftForgottenWrite { self.targets[index].mayHaveForgottenWrites = false }
+            self.targets[index].hasLeftForgottenWrite = false
         }
     }
 
@@ -323,18 +338,14 @@ final class HintedHandoff<Host: HandoffHost & ~Copyable> {
         let now = host.now
         var found: [Int] = []
         self.deliveries.indices(into: &found) { now.instant >= $0.deadline }
-        for index in found {
-            self.deliveryEnded(self.deliveries.remove(index).target, failed: true, &host)
-        }
+        for index in found { self.failDelivery(index, &host) }
     }
 
     /// Fails the deliveries that wait for `node`, which has become unreachable.
     func failDeliveries(to node: NodeID, _ host: inout Host) {
         var found: [Int] = []
         self.deliveries.indices(into: &found) { $0.waiting.contains(node) }
-        for index in found {
-            self.deliveryEnded(self.deliveries.remove(index).target, failed: true, &host)
-        }
+        for index in found { self.failDelivery(index, &host) }
     }
 
     // MARK: - Expired values

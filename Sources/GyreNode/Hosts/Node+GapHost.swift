@@ -12,7 +12,7 @@ extension Node: GapHost {
     var freeHeals: Int { self.options.healsMax - self.heals.count }
 
     func unreliableLeaves(of partition: Int) -> LeafSet { self.trees.unreliableLeaves(of: partition) }
-    func hasEarlierHints(for node: NodeID) -> Bool { self.handoff.hasEarlierHints(for: node) }
+    func mayHaveForgottenHints(for node: NodeID) -> Bool { self.handoff.mayHaveForgottenHints(for: node) }
 
     func hasPendingBallotWrites(in tokens: ClosedRange<Token>) -> Bool {
         !self.ballots.pendingWrites.isEmpty && !self.ballots.pendingWrites.tags(in: tokens).isEmpty

@@ -17,6 +17,8 @@ struct HealOperation {
     /// Whether an owner's copy will be missing, so that the others count only if they are proven to be what was lost.
     var needsProof: Bool
     var waiting: SlotSet
+    /// The number of this node's own hints for the key that the disk has yet to read.
+    var hintsPending = 0
     var merged: Siblings
 }
 
@@ -45,37 +47,55 @@ extension Node {
             self.heals.count < self.options.healsMax,
             acceptsLoss || waiting.count > 1
         else { return false }
-        // A proposal that the corrupt record contained must reach the other owners before they are asked, or never.
+        // A put in flight could carry a proposal of the corrupt record to another owner after that owner was asked.
         let usesBallots = self.usesBallots(in: name.bucket) && !acceptsLoss
         let needsProof =
-            !acceptsLoss && waiting.count < owners.count || usesBallots && self.mayStillSend(name, to: owners)
+            !acceptsLoss && waiting.count < owners.count || usesBallots && self.puts.contains { $0.name == name }
         let isStrict = usesBallots && !needsProof
         self.event(.corruptRecord(name.token))
         if let localIndex { waiting.remove(localIndex) }
         // The size of a corrupt record is unknown, so allow time for a large one.
         let timeout = self.options.healTimeout + self.options.exchange.recordsAllowance
+        // So could a hint. Its target may need the healed record to verify it, so it is merged instead of awaited.
+        let hinted = isStrict ? owners.filter { self.handoff.hasHints(for: $0) } : []
         let heal = HealOperation(
             name: name, owners: owners, started: self.now.instant, deadline: self.now.instant.advanced(by: timeout),
-            acceptsLoss: acceptsLoss, needsProof: needsProof, waiting: waiting, merged: Siblings())
+            acceptsLoss: acceptsLoss, needsProof: needsProof, waiting: waiting, hintsPending: hinted.count,
+            merged: Siblings())
         guard !waiting.isEmpty else {
             self.finish(heal)
             return true
         }
         let tag = self.heals.insert(heal)
-        for slot in waiting {
-            let node = owners.node(at: slot)
-            if isStrict {
-                self.send(node, .repair(.askGaps(tag: tag, first: name.token, last: name.token)))
-            } else {
-                self.send(node, .fetch(tag: tag, name: name, whole: true))
-            }
+        for target in hinted {
+            let work = self.diskTag(.hintForHeal(tag))
+            self.store(.hint(work, .read(target: target, name, .record)))
         }
+        if hinted.isEmpty { self.askOwners(for: heal, tag: tag, isStrict: isStrict) }
         return true
     }
 
-    /// Whether a write or a hint of this node may still carry a record of the key to one of its owners.
-    private func mayStillSend(_ name: ObjectName, to owners: ArraySlice<NodeID>) -> Bool {
-        self.puts.contains { $0.name == name } || owners.contains { self.handoff.hasHints(for: $0) }
+    private mutating func askOwners(for heal: HealOperation, tag: UInt64, isStrict: Bool) {
+        for slot in heal.waiting {
+            let node = heal.owners.node(at: slot)
+            if isStrict {
+                self.send(node, .repair(.askGaps(tag: tag, first: heal.name.token, last: heal.name.token)))
+            } else {
+                self.send(node, .fetch(tag: tag, name: heal.name, whole: true))
+            }
+        }
+    }
+
+    /// Merges one of this node's hints into a heal. The owners are asked afterward, because a hint that is absent may
+    /// have been delivered only now. An unreadable hint is never delivered.
+    mutating func onHintForHealRead(_ tag: UInt64, _ outcome: StorageOutcome) {
+        guard let index = self.heals.index(of: tag) else { return }
+        if case .record(let record, _) = outcome, let siblings = try? Siblings(encoded: record) {
+            self.heals[index].merged.merge(siblings)
+        }
+        self.heals[index].hintsPending -= 1
+        guard self.heals[index].hintsPending == 0 else { return }
+        self.askOwners(for: self.heals[index], tag: tag, isStrict: true)
     }
 
     /// Fetches a strict key's record from an owner whose earlier operations on the key have ended.

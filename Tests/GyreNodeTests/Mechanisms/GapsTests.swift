@@ -15,7 +15,7 @@ extension FakeHost: GapHost {
 
     func unreliableLeaves(of partition: Int) -> LeafSet { LeafSet() }
     func hasPendingBallotWrites(in tokens: ClosedRange<Token>) -> Bool { false }
-    func hasEarlierHints(for node: NodeID) -> Bool { self.hasHints }
+    func mayHaveForgottenHints(for node: NodeID) -> Bool { self.hasHints }
     func nextTag() -> UInt64 { UInt64(self.sent.count) }
     func survey(_ leaves: LeafSet, of partition: Int) {}
     func tryToHeal(_ name: ObjectName, acceptingLoss: Bool) -> Bool { false }
