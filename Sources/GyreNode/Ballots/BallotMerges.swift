@@ -53,7 +53,7 @@ extension Node {
         case .verification: standing = .chosen
         case .exchange(let tag, _, _) where self.isInGap(entry.name.token) && self.exchanges.fillsGap(tag):
             standing = .filling
-        // A record that waits for a lock could reach the disk after the gap has closed.
+        // A hint that waits for a lock is excluded, because it could reach the disk after the gap has closed.
         case .localHint where self.isInGap(entry.name.token) && !self.holdsBackMerges(of: entry.name):
             standing = .filling
         case .exchange(_, isRingChange: true, _) where self.lacksMajority(for: entry.name.token):

@@ -56,7 +56,7 @@ extension Node {
         if let localIndex { waiting.remove(localIndex) }
         // The size of a corrupt record is unknown, so allow time for a large one.
         let timeout = self.options.healTimeout + self.options.exchange.recordsAllowance
-        // So could a hint. Its target may need the healed record to verify it, so it is merged instead of awaited.
+        // The heal merges its hints and does not await them, because their targets may need the healed record first.
         let hinted = isStrict ? owners.filter { self.handoff.hasHints(for: $0) } : []
         let heal = HealOperation(
             name: name, owners: owners, started: self.now.instant, deadline: self.now.instant.advanced(by: timeout),
