@@ -24,6 +24,7 @@ struct FakeHost: NodeContext {
     var forest: MerkleForest
     var unreachable: [NodeID] = []
     var hasHints = false
+    var hasGap = false
     var mustYield = false
     var tagsHoldingRecords: [UInt64] = []
     var testDisk = TestDisk()
@@ -54,7 +55,7 @@ struct FakeHost: NodeContext {
 
     func isReachable(_ node: NodeID) -> Bool { !self.unreachable.contains(node) }
     func isRemoved(_ node: NodeID) -> Bool { false }
-    func isInGap(_ token: Token) -> Bool { false }
+    func isInGap(_ token: Token) -> Bool { self.hasGap }
     func isInFlight(_ tag: UInt64) -> Bool { self.tagsHoldingRecords.contains(tag) }
 
     mutating func send(_ node: NodeID, _ message: PeerMessage) { self.sent.append((node, message)) }

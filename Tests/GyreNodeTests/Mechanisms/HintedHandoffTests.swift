@@ -26,7 +26,7 @@ extension FakeHost: HandoffHost {
 
 @Suite final class HintedHandoffTests {
     private var host: FakeHost
-    private let handoff: HintedHandoff<FakeHost>
+    private var handoff: HintedHandoff<FakeHost>
     private let name: ObjectName
     private let target: NodeID
 
@@ -75,6 +75,38 @@ extension FakeHost: HandoffHost {
         #expect(!self.handoff.hasUndeliveredWrites)
         let nextAuthor = self.handoff.fallbackAuthor(for: self.target, &self.host)
         #expect(nextAuthor != author)
+    }
+
+    /// A gap stays open while `mayHaveForgottenHints` is true.
+    @Test(arguments: [true, false])
+    func aHintInAGapMayBeForgottenUntilAnOwnerHasStoredIt(isStoredLocally: Bool) throws {
+        self.host.unreachable = [self.target]
+        try self.missWrite()
+        self.handoff = HintedHandoff(
+            self.host.testDisk.engine.recovered, self.host.options, me: self.host.me, incarnation: 2, client: 2)
+        self.host.hasGap = true
+        self.host.unreachable = []
+
+        func deliver(locally local: ReplicateOutcome, remotely remote: ReplicateOutcome?) throws {
+            try self.tick()
+            let tag = try #require(self.handoff.deliveryTags.first)
+            self.handoff.onDelivered(to: self.host.me, tag, local, &self.host)
+            if let remote {
+                self.handoff.onDelivered(to: self.target, tag, remote, &self.host)
+            } else {
+                try self.tick(after: self.host.options.handoff.timeout)
+            }
+        }
+
+        for remote in [ReplicateOutcome.overloaded, nil] {
+            try deliver(locally: .overloaded, remotely: remote)
+            #expect(self.handoff.mayHaveForgottenHints(for: self.target))
+        }
+
+        try deliver(locally: isStoredLocally ? .durable : .overloaded, remotely: isStoredLocally ? nil : .durable)
+        try self.tick(after: .zero)
+        #expect(!self.handoff.mayHaveForgottenHints(for: self.target))
+        #expect((self.host.testDisk.hint(self.name, for: self.target) != nil) == isStoredLocally)
     }
 
     @Test(arguments: [true, false])
