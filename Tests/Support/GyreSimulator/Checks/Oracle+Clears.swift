@@ -23,18 +23,14 @@ extension Oracle {
         }
     }
 
-    /// Checks an acknowledged clear: `writes`, which were acknowledged before it began, must be permanently deleted.
+    /// Checks an acknowledged clear: `entries`, which were acknowledged before it began, must be permanently deleted.
     /// `durable` has the records on all disks. The check is relaxed if a disk was lost, because a delete may have been
     /// lost with it.
-    ///
-    /// Only the first `count` puts of the key are checked. A client that missed its acknowledgment can send the write
-    /// again during the clear, and a restarted coordinator then applies it as a new write.
     mutating func onCleared(
-        _ writes: [UInt64], of name: ObjectName, among count: Int, durable: [Siblings], hasLostDisk: Bool
+        _ entries: [Int], of name: ObjectName, durable: [Siblings], hasLostDisk: Bool
     ) throws(Violation) {
         guard let key = self.index(of: name) else { return }
-        for index in writes.flatMap({ self.keys[key].indices(of: $0) })
-        where index < count && !self.keys[key].entries[index].lost {
+        for index in entries where !self.keys[key].entries[index].lost {
             let dot = self.keys[key].entries[index].dot
             let isGone =
                 self.keys[key].entries[index].isBuried

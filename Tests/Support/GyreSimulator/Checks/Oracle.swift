@@ -334,17 +334,23 @@ struct Oracle: Sendable {
     }
 
     /// Checks the acknowledgment of a put against `durable`, the durable records and hints of each node. Returns the
-    /// number of nodes that have the write.
+    /// number of nodes that have the write, and the entries of the attempts that have reached the quorum.
     mutating func onPutStored(
         write: UInt64, name: ObjectName, acks: Int, durable: [[Siblings]]
-    ) throws(Violation) -> Int {
-        guard let key = self.keyIndices[name] else { return acks }
-        self.keys[key].acknowledged.insert(write)
-        if self.keys[key].isBuried(write: write) { return acks }
-        let dots = self.keys[key].entries.filter { $0.write == write }.map(\.dot)
-        let copies = durable.count { records in
-            records.contains { record in dots.contains { record.context.covers($0) } }
+    ) throws(Violation) -> (copies: Int, entries: [Int]) {
+        func countCopies(of dots: [Dot]) -> Int {
+            durable.count { records in
+                records.contains { record in dots.contains { record.context.covers($0) } }
+            }
         }
+
+        guard let key = self.keyIndices[name] else { return (acks, []) }
+        self.keys[key].acknowledged.insert(write)
+        let attempts = self.keys[key].indices(of: write)
+        let entries = attempts.filter { countCopies(of: [self.keys[key].entries[$0].dot]) >= acks }
+        if self.keys[key].isBuried(write: write) { return (acks, entries) }
+        let dots = attempts.map { self.keys[key].entries[$0].dot }
+        let copies = countCopies(of: dots)
         guard copies >= acks else {
             throw Violation(
                 "INV 1",
@@ -352,7 +358,7 @@ struct Oracle: Sendable {
                     + "(\(copies)) than were acknowledged (\(acks))"
             )
         }
-        return copies
+        return (copies, entries)
     }
 
     /// INV 15: an acknowledged write has a later timestamp than the writes that were acknowledged before it began.

@@ -5,6 +5,9 @@ import GyreNode
 /// A write that was acknowledged to a client.
 struct Acknowledged: Sendable {
     let write: UInt64
+    /// The acknowledged attempts, as indices into the key's history. A client that retries can apply a write again,
+    /// and an attempt that has failed can take effect at any later time.
+    let entries: [Int]
     /// The minimum number of owners that had the write, or 0 if fallback nodes could count.
     let writes: Int
     /// The W that the client requested.

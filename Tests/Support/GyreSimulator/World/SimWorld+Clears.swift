@@ -6,12 +6,10 @@ import GyreMessages
 struct Clearing {
     /// For each key, the writes that the clear must remove. They were acknowledged before it began, by enough owners
     /// that every read sees them.
-    let due: [[UInt64]]
+    let due: [[Acknowledged]]
     /// For each key, the further writes that an exact clear must remove. They were acknowledged by W nodes, which may
     /// include fallbacks.
-    let dueIfExact: [[UInt64]]
-    /// For each key, the number of puts that had been applied when the clear began.
-    let putsBefore: [Int]
+    let dueIfExact: [[Acknowledged]]
     /// The progress of the clear. Nil until the client has received the `Moment` that determines which writes to
     /// delete.
     var walk: ClearWalk?
@@ -26,12 +24,12 @@ extension SimWorld {
     func drawClear(_ client: Int) -> ClientOperation? {
         guard self.plan.clears, self.clearing == nil, self.clearRandom.chance(1, in: 32) else { return nil }
         let due = self.workload.names.indices.map { key in
-            self.acknowledgedWrites(key).filter { self.meets($0) }.map(\.write)
+            self.acknowledgedWrites(key).filter { self.meets($0) }
         }
         let dueIfExact = self.workload.names.indices.map { key in
-            self.acknowledgedWrites(key).filter { !self.meets($0) && self.hasStandardWrites($0) }.map(\.write)
+            self.acknowledgedWrites(key).filter { !self.meets($0) && self.hasStandardWrites($0) }
         }
-        self.clearing = Clearing(due: due, dueIfExact: dueIfExact, putsBefore: self.oracle.keys.map(\.entries.count))
+        self.clearing = Clearing(due: due, dueIfExact: dueIfExact)
         self.keysDeleted.formUnion(self.workload.names.indices)
         return self.clear(client, .moment(after: nil, isExact: self.options.plantedBug != .clearByTimestamp))
     }
@@ -77,7 +75,7 @@ extension SimWorld {
             // Skip the writes that have since been lost with a disk.
             let acknowledged = Set(self.acknowledgedWrites(key).map(\.write))
             try self.oracle.onCleared(
-                writes.filter(acknowledged.contains), of: name, among: clearing.putsBefore[key],
+                writes.filter { acknowledged.contains($0.write) }.flatMap(\.entries), of: name,
                 durable: self.nodes.flatMap { $0.disk.knowledge(name) }, hasLostDisk: self.lostCopies(key) > 0)
         }
         return false

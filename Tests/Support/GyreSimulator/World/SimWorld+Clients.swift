@@ -101,7 +101,7 @@ extension SimWorld {
             let owed = self.copiesOwed(of: Int(acks), for: operation)
             switch operation.kind {
             case .put(let write):
-                let copies = try self.oracle.onPutStored(
+                let (copies, entries) = try self.oracle.onPutStored(
                     write: write, name: name, acks: owed, durable: durable)
                 // Check the write's timestamp only if the write waited for a peer, or if the cluster has one node.
                 // Otherwise the node may not have learned its peers' clocks yet.
@@ -114,7 +114,8 @@ extension SimWorld {
                 // can miss it.
                 let size = if case .write(let request) = operation.request { request.sizes.all } else { QuorumSize.one }
                 self.acknowledge(
-                    Acknowledged(write: write, writes: self.isStrict(operation) ? Int(needed) : 0, size: size),
+                    Acknowledged(
+                        write: write, entries: entries, writes: self.isStrict(operation) ? Int(needed) : 0, size: size),
                     key: operation.key, copies: copies)
             case .delete:
                 try self.oracle.onDeleteStored(
