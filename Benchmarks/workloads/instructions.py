@@ -56,22 +56,21 @@ def transaction(numbers: Iterator[int]) -> list[Command]:
     return [["MULTI"], *increment(numbers), *increment(numbers), ["EXEC"]]
 
 
-# The second term of a budget is the cost of storing the origin of a value, which flushes need.
 CASES = [
     Case("put", "`gyre bench` put", "put", 78_000),
     Case("get", "`gyre bench` get", "get", 17_000),
     Case("SET", "`SET`", set_string, 95_000),
     Case("GET", "`GET`", get_string, 27_000),
-    Case("INCR", "`INCR`", increment, 170_000 + 6_000),
-    Case("HSET", "`HSET`", set_field, 193_000 + 4_000),
-    Case("EXEC", "`MULTI`/`EXEC` with two `INCR`s", transaction, 555_000 + 12_000),
+    Case("INCR", "`INCR`", increment, 190_000),
+    Case("HSET", "`HSET`", set_field, 206_000),
+    Case("EXEC", "`MULTI`/`EXEC` with two `INCR`s", transaction, 567_000),
     Case("GET16", "`GET`, pipelines of 16", get_string, 22_000, pipeline=16),
     Case("SET16", "`SET`, pipelines of 16", set_string, 172_000, pipeline=16),
     Case("HSET16", "`HSET`, pipelines of 16", set_field, 237_000, pipeline=16),
-    Case("INCR1", "`INCR` on one node", increment, 98_000 + 3_000, nodes=1),
+    Case("INCR1", "`INCR` on one node", increment, 115_000, nodes=1),
     Case("SET5", "`SET` on five nodes", set_string, 120_000, nodes=5),
     Case("GET5", "`GET` on five nodes", get_string, 43_000, nodes=5),
-    Case("INCR5", "`INCR` on five nodes", increment, 216_000, nodes=5),
+    Case("INCR5", "`INCR` on five nodes", increment, 225_000, nodes=5),
 ]
 
 

@@ -329,6 +329,41 @@ import Testing
         #expect(key.stored(at: 1) == ["strict", "weak"])
     }
 
+    /// A promise holds back neither a write of a node for which the bucket is not strict, nor another region's record.
+    @Test(arguments: [true, false])
+    func anExpireDoesNotRestoreAValueThatAWriteWithoutABallotHasReplaced(isCopy: Bool) throws {
+        let cluster = try TestCluster(count: 3) { $0.refusesWeakWrites = false }
+        cluster.advance(.seconds(2))
+        let key = try StrictKey(in: cluster)
+        key.put("first", at: 0, writes: .one)
+        cluster.advance(.milliseconds(10))
+
+        let id = key.nextID()
+        let read = cluster.ask(0, .get(GetRequest(name: key.name, lock: id)))
+        if isCopy {
+            var record = try #require(key.record(at: 0))
+            let version = Version(
+                dot: Dot(node: NodeID(rawValue: 1_000), counter: 1),
+                time: HybridTime(wall: cluster.now.wall, logical: 0), expiry: nil, metadata: .none,
+                value: ByteBuffer(string: "second"))
+            record.put(version, seen: .overwrite)
+            key.copy(record.encoded, to: 0)
+        } else {
+            key.put("second", at: 0, writes: .one)
+        }
+        #expect(key.stored(at: 0) == ["second"])
+
+        var intent = Intent(expiry: cluster.now.wall.milliseconds + 60_000)
+        intent.set(.keepsValue)
+        intent.set(.setsLifetime)
+        let expire = PutRequest(
+            id: id, name: key.name, seen: .given(context(read)), value: ByteBuffer(string: "first"),
+            metadata: VersionMetadata.none.intending(intent))
+        #expect(cluster.ask(0, .put(expire)).isStored)
+        cluster.advance(.seconds(1))
+        #expect(values(key.get(at: 1)) == ["second"])
+    }
+
     // MARK: - Transactions
 
     @Test(arguments: [("redis", true), ("default", false)])

@@ -148,8 +148,6 @@ struct LockOperation {
     var followers: [ReplyTarget] = []
     /// Owners whose replicas lack part of the record that was read.
     var stale: [NodeID] = []
-    /// Whether all readers had the record that was read, before any repair.
-    var isUnanimous = false
     /// Nil unless the key is strict.
     var strict: StrictLock?
 }

@@ -285,8 +285,7 @@ extension Node {
         if case .write(let original) = self.locks[index].purpose, !original.ifAbsent || original.skipsClientLimits {
             return (.put(put), false)
         }
-        // The promises keep the record of every owner that can coordinate this write as it was read.
-        if self.locks[index].isUnanimous, self.isPreparedByStore(put, after: read.record) { return (.put(put), false) }
+        // The coordinator cannot prepare the put, because a write without a ballot may have replaced what was read.
         return (self.prepared(.put(put), after: read.record, at: read.at), true)
     }
 

@@ -228,7 +228,6 @@ extension Node {
         self.locks[index].replicas.discardAnswers()
         self.locks[index].read = (record, self.now.wall)
         self.locks[index].stale = stale.map(\.node)
-        self.locks[index].isUnanimous = stale.isEmpty
         // Repair now, or a journal's next entry could overtake the previous one, which another node may still be
         // sending. Also, a write without a ballot supersedes a version that a ballot has pinned only if its coordinator
         // has that version.
